@@ -13,8 +13,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from exdbsql.schema.base.version import PACKAGE_VERSION
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.versioning.version import PACKAGE_VERSION
 
 log = logging.getLogger("exdbsql.cluster")
 

@@ -14,8 +14,8 @@ from typing import Any
 
 from exdbsql.cluster.core.messages import MAX_MEMBERS
 from exdbsql.cluster.information import NodeInfo
-from exdbsql.schema.base.local_paths import refuse_url
 from exdbsql.schema.errors import InvalidParameterError
+from exdbsql.schema.files.local_paths import refuse_url
 
 MAX_NODE_ID = 65_535
 MAX_RANK = 1_000_000

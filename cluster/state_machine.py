@@ -10,9 +10,9 @@ from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
 from exdbsql.cluster.core.spool import Spool
-from exdbsql.schema.base.shipment import Condition, Inventory, Progress, ScratchMap, TableShipment
-from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.distribution.shipment import Condition, Inventory, Progress, ScratchMap, TableShipment
 from exdbsql.schema.model.difference import Sides
+from exdbsql.schema.threads.steps import Steps
 
 Vector = Mapping[int, int]
 """Version vector: origin node id -> up to which counter of that origin everything is here (no gaps below, R10)."""

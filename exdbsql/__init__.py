@@ -174,7 +174,7 @@ _MODES = ("DEBUG_OUTPUT", "EARLY_DATA_SEND", "START_DETACHED")
 
 
 def _resolve(name: str) -> object:
-    from exdbsql.schema.base.collector import paused_collections
+    from exdbsql.schema.memory.collector import paused_collections
 
     if name in _MODES:
         return getattr(_resolve("ModeMask"), name)

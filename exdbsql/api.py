@@ -37,7 +37,6 @@ from exdbsql.replication.logged_sequences import ReplicatedSequences
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
 from exdbsql.replication.storage_health import repairs_itself, storage_state
-from exdbsql.schema.base.local_paths import refuse_url
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.errors import (
     InterfaceError,
@@ -46,6 +45,7 @@ from exdbsql.schema.errors import (
     NotSupportedError,
     OperationalError,
 )
+from exdbsql.schema.files.local_paths import refuse_url
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import StorageOption, TableKind
 from exdbsql.server import name_lock

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 from exdbsql.cluster.parameters import check_bool
 from exdbsql.common.address import is_remote_target
 from exdbsql.dbapi.connection import Connection
-from exdbsql.schema.base.collector import paused_collections
 from exdbsql.schema.errors import InterfaceError
+from exdbsql.schema.memory.collector import paused_collections
 
 if TYPE_CHECKING:
     from exdbsql.dbapi.async_connection import AsyncConnection

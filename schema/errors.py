@@ -41,7 +41,7 @@ from typing import Any, ClassVar, Final, TypedDict, Unpack
 from exdbsql.schema import sqlstate as states
 
 STORED_PREFIX: Final = re.compile(r"\x01([^\x01]{0,63})\x01([^\x01]{0,63})\x01")
-"""The database and schema in a stored name (:mod:`exdbsql.schema.base.stored_names`). Errors omit them."""
+"""The database and schema in a stored name (:mod:`exdbsql.schema.lexer.stored_names`). Errors omit them."""
 
 Hint = str | Callable[[], str | None] | None
 """A function stands for a hint that is costly to find. It runs only if someone reads the hint."""

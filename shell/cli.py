@@ -207,7 +207,7 @@ def shell(
 
     Exit codes: 0 done, 1 a statement failed, 2 no connection, 3 a script stopped at an error.
     """
-    from exdbsql.schema.base.local_paths import refuse_url
+    from exdbsql.schema.files.local_paths import refuse_url
     from exdbsql.shell.app import ShellOptions, run_shell
     from exdbsql.shell.connection.targets import server_url
 

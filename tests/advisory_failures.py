@@ -5,7 +5,7 @@ import os
 from pathlib import Path
 
 from exdbsql.engine.mvcc.base import advisory_work
-from exdbsql.schema.base import supervisor
+from exdbsql.schema.threads import supervisor
 
 VARIABLE = "ADVISORY_FAILURES_FILE"
 

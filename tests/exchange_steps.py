@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from exdbsql.schema.base.steps import run_steps
+from exdbsql.schema.threads.steps import run_steps
 
 
 def changes_unknown_to(db, table, vector):

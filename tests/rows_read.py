@@ -20,7 +20,7 @@ from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.tables.shortcuts import Shortcuts
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.statements import split_statements
+from exdbsql.schema.lexer.statements import split_statements
 
 LISTS = ["get_many", "rows_at", "lookup", "search", "scan_short", "read_short", "read_group", "seek_short", "list_keys"]
 SIZE_OF_RESULT = {

@@ -1,6 +1,6 @@
 """Runs several statements on an embedded connection."""
 
-from exdbsql.schema.base.statements import split_statements
+from exdbsql.schema.lexer.statements import split_statements
 
 
 def run_script(con, text):

@@ -14,7 +14,7 @@ from exdbsql.daemon.config import NodeConfig, load_config
 from exdbsql.daemon.environment import _keys, _variable
 from exdbsql.integrations.sqlalchemy.targets import target_of
 from exdbsql.metrics.embedded import serve_http
-from exdbsql.schema.base.local_paths import local_path
+from exdbsql.schema.files.local_paths import local_path
 from exdbsql.shell.cli import main
 from exdbsql.shell.commands import files
 

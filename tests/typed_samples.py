@@ -1,6 +1,6 @@
 """Sample values, as text, of every type that a folder of `exdbsql.extensions` provides, and tables of them."""
 
-from exdbsql.schema.base.manifests import manifests
+from exdbsql.schema.extensions.manifests import manifests
 from exdbsql.schema.types.registry import TYPES
 
 _RANGES = {

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from exdbsql.cluster.core.configuration import Configuration
 from exdbsql.cluster.core.quorum import QuorumRule
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 
 class Vote(NamedTuple):

@@ -6,7 +6,7 @@ is slow to create.
 
 from typing import Final
 
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 # Kinds of log entry. COMMAND goes to the state machine; the others are the cluster's own.
 NOOP: Final = 0

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from exdbsql.cluster.core.entries import Entry
-from exdbsql.schema.base.gc_untracking import untrack
+from exdbsql.schema.memory.gc_untracking import untrack
 
 ENTRY_OVERHEAD: Final = 120
 """What an entry costs in memory besides its data, bytes."""

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import field
 from typing import Final
 
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 PROBE, REPLICATE, SNAPSHOT = "probe", "replicate", "snapshot"
 LARGE_IN_FLIGHT: Final = 8

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection
 from operator import itemgetter
 
 from exdbsql.cluster.core.configuration import Configuration, Member
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 QuorumCallback = Callable[[frozenset[int]], bool]
 """An application's rule: may this node go on with exactly these other nodes (their ids)?"""

@@ -11,7 +11,7 @@ from exdbsql.cluster.core.configuration import Configuration, Member
 from exdbsql.cluster.core.entries import Entry
 from exdbsql.cluster.core.lineage import Lineage
 from exdbsql.cluster.core.messages import Message, Watermark
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 OutcomeMark = tuple[int, int]
 """An applied index and the hash of the outcomes up to it (cluster/replica/outcomes.py)."""

@@ -6,7 +6,7 @@ from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.quorum import QuorumCallback
 from exdbsql.cluster.core.ready import Marker, Saved
 from exdbsql.cluster.core.spool import IndexedSpool
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 
 @lazy_dataclass(frozen=True)

@@ -47,7 +47,7 @@ from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.state_machine import ExchangeStore
 from exdbsql.cluster.threads.waits import cancelled
 from exdbsql.cluster.transport.wire import Frame
-from exdbsql.schema.base.shipment import Condition, Progress
+from exdbsql.schema.distribution.shipment import Condition, Progress
 from exdbsql.schema.errors import (
     ClusterError,
     CommitOutcomeUnknownError,

@@ -14,10 +14,10 @@ from typing import Any
 from exdbsql.cluster.exchange import frames
 from exdbsql.cluster.exchange.operations import Operation
 from exdbsql.cluster.information import ExchangeReport
-from exdbsql.schema.base.shipment import Condition, Inventory, Phase, Progress
-from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.distribution.shipment import Condition, Inventory, Phase, Progress
 from exdbsql.schema.errors import ClusterError, Error, ProgrammingError, ProtocolError
 from exdbsql.schema.sqlstate import INVALID_PARAMETER_VALUE
+from exdbsql.schema.threads.steps import Steps
 
 
 def check_receivers(node_id: int, nodes: Sequence[int]) -> None:

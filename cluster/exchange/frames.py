@@ -38,9 +38,8 @@ import msgpack
 from exdbsql.cluster.transport.frames import EXCHANGE
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema import errors
-from exdbsql.schema.base.gc_untracking import untrack_nested
-from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.shipment import (
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.shipment import (
     EXCLUDED,
     ChangeColumns,
     Inventory,
@@ -50,8 +49,9 @@ from exdbsql.schema.base.shipment import (
     TableShipment,
     columns_of,
 )
-from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps
 from exdbsql.schema.errors import ProtocolError
+from exdbsql.schema.memory.gc_untracking import untrack_nested
+from exdbsql.schema.threads.steps import BYTES_PER_ROW, Steps
 from exdbsql.schema.types.codec import pack_rows, unpack_rows
 
 ASK_VECTORS: Final = 1

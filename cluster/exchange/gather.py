@@ -7,11 +7,11 @@ from typing import Any
 
 from exdbsql.cluster.exchange import frames
 from exdbsql.cluster.exchange.operations import Operation, prepare_complete
-from exdbsql.schema.base.dot_set import DotSet
-from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.shipment import Phase, Progress, ScratchMap, TableShipment
-from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.distribution.dot_set import DotSet
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.shipment import Phase, Progress, ScratchMap, TableShipment
 from exdbsql.schema.errors import Error, ProtocolError
+from exdbsql.schema.threads.steps import Steps
 
 
 class Gather(Operation):

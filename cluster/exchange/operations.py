@@ -9,10 +9,10 @@ from exdbsql.cluster.exchange import frames, tasks
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.state_machine import ExchangeStore, Vector
 from exdbsql.cluster.transport.wire import Frame
-from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.shipment import Phase, Progress, TableShipment
-from exdbsql.schema.base.steps import BLOCKED, Steps
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.shipment import Phase, Progress, TableShipment
 from exdbsql.schema.errors import ClusterError, Error, ProtocolError
+from exdbsql.schema.threads.steps import BLOCKED, Steps
 
 Done = Callable[[ExchangeReport | Exception], None]
 """Who waits for an operation; called once."""

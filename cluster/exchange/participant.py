@@ -12,8 +12,7 @@ from exdbsql.cluster.exchange.operations import Operation, count_unknown, prepar
 from exdbsql.cluster.exchange.peer_vectors import SURVEY, PeerVectors
 from exdbsql.cluster.exchange.replies import Replies
 from exdbsql.cluster.state_machine import ExchangeStore, Vector
-from exdbsql.schema.base.shipment import Phase, Progress
-from exdbsql.schema.base.steps import BLOCKED, Steps
+from exdbsql.schema.distribution.shipment import Phase, Progress
 from exdbsql.schema.errors import (
     ClusterError,
     Error,
@@ -21,6 +20,7 @@ from exdbsql.schema.errors import (
     ProgrammingError,
     ProtocolError,
 )
+from exdbsql.schema.threads.steps import BLOCKED, Steps
 
 TIMEOUT_CHECKS = 600
 """After this many ticks, a node asks for the verdict of a prepared operation, and ends a silent one of its own."""

@@ -11,7 +11,7 @@ from typing import Final
 from exdbsql.cluster.exchange import frames
 from exdbsql.cluster.exchange.replies import ReplyHost
 from exdbsql.cluster.state_machine import ExchangeStore, Vector
-from exdbsql.schema.base.knowledge import Knowledge
+from exdbsql.schema.distribution.knowledge import Knowledge
 
 SURVEY: Final = "survey-"
 """The prefix of operation names that only carry vectors."""

@@ -7,10 +7,10 @@ from typing import Any
 from exdbsql.cluster.exchange import frames, tasks
 from exdbsql.cluster.exchange.operations import Operation, count_unknown
 from exdbsql.cluster.state_machine import Vector
-from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.shipment import Phase, Progress, TableShipment
-from exdbsql.schema.base.steps import BLOCKED, Steps
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.shipment import Phase, Progress, TableShipment
 from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, ProtocolError
+from exdbsql.schema.threads.steps import BLOCKED, Steps
 
 
 class Scatter(Operation):

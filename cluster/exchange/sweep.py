@@ -8,9 +8,9 @@ from typing import Any
 
 from exdbsql.cluster.exchange import frames
 from exdbsql.cluster.exchange.operations import Operation
-from exdbsql.schema.base.shipment import Inventory
-from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.distribution.shipment import Inventory
 from exdbsql.schema.errors import Error, ProtocolError
+from exdbsql.schema.threads.steps import Steps
 
 
 class Sweep(Operation):

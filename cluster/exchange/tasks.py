@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Final
 
-from exdbsql.schema.base.steps import BLOCKED, Steps
+from exdbsql.schema.threads.steps import BLOCKED, Steps
 
 TURN_ROWS: Final = 1000
 """A task's turn ends when its steps have cost this many rows."""

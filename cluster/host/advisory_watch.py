@@ -20,7 +20,7 @@ from exdbsql.cluster.locks.server import GRACE_S
 from exdbsql.cluster.locks.service import LockService
 from exdbsql.cluster.locks.table import LockRequest, Owner
 from exdbsql.cluster.replica.lock_epochs import Epoch
-from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ADVISORY
+from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, ADVISORY
 
 STALL_S: Final = 1.0
 """A longer gap between two calls of `look` is a stall. A shorter one cannot outlast a new server's grace period."""

@@ -11,7 +11,7 @@ from exdbsql.cluster.parameters import wrong
 from exdbsql.cluster.state_machine import Vector
 from exdbsql.cluster.threads.request_queue import Request
 from exdbsql.cluster.threads.waits import Wait
-from exdbsql.schema.base.shipment import Progress
+from exdbsql.schema.distribution.shipment import Progress
 from exdbsql.schema.errors import ClusterError, Error
 
 SURVEY_S: Final = 5.0

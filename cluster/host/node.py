@@ -56,7 +56,6 @@ from exdbsql.cluster.threads.request_queue import Request, Submission
 from exdbsql.cluster.threads.waits import Wait, cancelled
 from exdbsql.cluster.transport.wire import FRAME_LIMIT
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.supervisor import PROCESS, Supervisor
 from exdbsql.schema.errors import (
     ClusterError,
     ClusterStoppedError,
@@ -65,6 +64,7 @@ from exdbsql.schema.errors import (
     NoQuorumError,
     OperationalError,
 )
+from exdbsql.schema.threads.supervisor import PROCESS, Supervisor
 
 COMMAND_LIMIT: Final = FRAME_LIMIT // 4
 """Bytes of the largest command: it must fit into a frame, with what goes around it."""

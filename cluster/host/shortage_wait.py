@@ -8,8 +8,8 @@ from collections.abc import Callable
 from threading import Event
 from time import monotonic
 
-from exdbsql.schema.base.shortages import RETRY_S, SHORTAGES
 from exdbsql.schema.errors import Error
+from exdbsql.schema.files.shortages import RETRY_S, SHORTAGES
 from exdbsql.schema.sqlstate import DISK_FULL
 
 log = logging.getLogger("exdbsql.cluster")

@@ -16,8 +16,8 @@ from typing import Final
 from exdbsql.cluster.host.current_reads import clock_s
 from exdbsql.cluster.host.ready_loop import ReadyLoop
 from exdbsql.cluster.threads.strand import PULSE_S
-from exdbsql.schema.base.disk_sync import sync_data
-from exdbsql.schema.base.supervisor import Task
+from exdbsql.schema.files.disk_sync import sync_data
+from exdbsql.schema.threads.supervisor import Task
 
 log = logging.getLogger("exdbsql.cluster")
 

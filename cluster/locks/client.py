@@ -21,7 +21,7 @@ from exdbsql.cluster.locks.table import GRANTED, LockInfo, LockRequest, Owner, S
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.replica.lock_epochs import NO_EPOCH, Epoch
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.schema.base.lock_modes import AWAIT_WRITERS, PROBE, RELATIONS
+from exdbsql.schema.isolation.lock_modes import AWAIT_WRITERS, PROBE, RELATIONS
 
 _IN_DOUBT: Final = 2**62
 """Added to the number of an in-doubt proposal, it gives the session number under which its locks are held."""

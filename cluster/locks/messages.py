@@ -5,7 +5,7 @@ from typing import Final
 
 from exdbsql.cluster.locks.channel import Message
 from exdbsql.cluster.locks.table import LockRequest, Owner, Space
-from exdbsql.schema.base.lock_modes import CONFLICTS, REPLACED
+from exdbsql.schema.isolation.lock_modes import CONFLICTS, REPLACED
 
 RECLAIM: Final = 1
 """The client's first message: the locks that its sessions hold, and its applied position."""

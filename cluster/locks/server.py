@@ -22,7 +22,7 @@ from exdbsql.cluster.locks.channel import Message
 from exdbsql.cluster.locks.sequences import UNORDERED, Answer, Drawn, SequenceServer
 from exdbsql.cluster.locks.table import GRANTED, WAITING, LockRequest, LockTable, Owner, Space
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.schema.base.lock_modes import ADVISORY, RELATIONS, UNREPORTED
+from exdbsql.schema.isolation.lock_modes import ADVISORY, RELATIONS, UNREPORTED
 
 GRACE_S: Final = 2.0
 """How long a connected node has to reclaim its locks."""

@@ -23,7 +23,7 @@ from itertools import takewhile
 from typing import Any, Final, NamedTuple
 
 from exdbsql.cluster.locks.overlap import ALL, OverlappingKeys
-from exdbsql.schema.base.lock_modes import (
+from exdbsql.schema.isolation.lock_modes import (
     AWAIT_WRITERS,
     CONFLICTS,
     EXCLUSION,

@@ -15,8 +15,8 @@ from collections import deque
 from collections.abc import Callable, Collection, Hashable
 
 from exdbsql.cluster.locks.table import LockRequest, Owner
-from exdbsql.schema.base.lock_modes import RELATIONS, TableLocks
-from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.isolation.lock_modes import RELATIONS, TableLocks
+from exdbsql.schema.threads.locks import new_lock
 
 
 class WeakHolder:

@@ -9,8 +9,8 @@ from pathlib import Path
 from zlib import crc32
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.file_offsets import read_at, write_at
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files.file_offsets import read_at, write_at
 
 log = logging.getLogger("exdbsql.cluster")
 

@@ -17,7 +17,7 @@ from greenlet import getcurrent
 
 from exdbsql.cluster.threads.fibers import Fibers, sleep
 from exdbsql.cluster.threads.request_queue import Call, listener_threads
-from exdbsql.schema.base.supervisor import PROCESS
+from exdbsql.schema.threads.supervisor import PROCESS
 
 T = TypeVar("T")
 _Jobs = SimpleQueue[tuple[Callable[[], object], Call] | None]

@@ -3,7 +3,7 @@
 import sys
 from typing import Final
 
-from exdbsql.schema.base.locks import new_reentrant_lock
+from exdbsql.schema.threads.locks import new_reentrant_lock
 
 
 class SwitchInterval:

@@ -22,8 +22,8 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.cluster.parameters import ClusterNodeParams, ClusterParams, wrong
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.locks import new_lock, new_reentrant_lock
 from exdbsql.schema.errors import ClusterError, NotSupportedError
+from exdbsql.schema.threads.locks import new_lock, new_reentrant_lock
 
 TAG: Final = 32_600
 """Of all our messages. Every MPI has tags up to 32,767."""

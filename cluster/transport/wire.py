@@ -15,8 +15,8 @@ from typing import Any, Final
 
 import msgpack
 
-from exdbsql.schema.base.packers import Packers
 from exdbsql.schema.errors import ProtocolError
+from exdbsql.schema.memory.packers import Packers
 
 HANDSHAKE_LIMIT: Final = 4 * 1024 * 1024
 """Bytes of the largest frame before the peer is known; a hello carries the dictionary's text."""

@@ -22,11 +22,11 @@ from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.decimal_context import in_own_context
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.locks import new_lock
-from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.errors import Error
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.decimal_context import in_own_context
+from exdbsql.schema.threads.locks import new_lock
+from exdbsql.schema.threads.preemption import give_way
 
 CAUGHT_UP_S: Final = 0.005
 """A rehearsal ends when catching up has taken less processor time than this."""

@@ -8,7 +8,7 @@ from time import monotonic, sleep, thread_time
 from typing import Final, Protocol
 
 from exdbsql.engine.mvcc.builds.slices import SLICE_S
-from exdbsql.schema.base.preemption import give_way
+from exdbsql.schema.threads.preemption import give_way
 
 BUSY_S: Final = 0.5
 """The database counts as busy for this long after a commit."""

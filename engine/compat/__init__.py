@@ -6,7 +6,7 @@ release reached: the same definitions, the same rows, or an error. This version 
 - `allow_list` is what level 1 understands. `level_1.ddl_check`, `level_1.query_check` and `level_1.binding` refuse all
   else, so a new feature needs no gate of its own.
 - The other modules of `level_1` and `level_0` are frozen results, wrong ones included. Each replaces functions through
-  :mod:`exdbsql.schema.base.overrides`. Level 0 has the replacements of level 1 below its own.
+  :mod:`exdbsql.schema.versioning.overrides`. Level 0 has the replacements of level 1 below its own.
 - `rules` assembles them. A stored definition that no longer binds is also bound with them, and so is a start-up
   schema that level 1 accepts.
 

@@ -20,11 +20,11 @@ from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
-from exdbsql.schema.base.decimal_context import in_own_context
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.overrides import Overrides, overriding
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.table import IndexDef
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.decimal_context import in_own_context
+from exdbsql.schema.versioning.overrides import Overrides, overriding
 
 
 @lazy_dataclass()

@@ -4,8 +4,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, NoReturn, TypeVar
 
-from exdbsql.schema.base.overrides import Overrides
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.versioning.overrides import Overrides
 
 AnyFunction = Callable[..., Any]
 F = TypeVar("F", bound=AnyFunction)

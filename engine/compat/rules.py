@@ -18,7 +18,7 @@ from exdbsql.engine.compat.level_1 import (
     texts,
 )
 from exdbsql.engine.ddl.alterations import conversion_style
-from exdbsql.schema.base.overrides import Overrides, register_fallback
+from exdbsql.schema.versioning.overrides import Overrides, register_fallback
 
 MODULES: Final = (
     binding,

@@ -30,12 +30,12 @@ from exdbsql.engine.txn.foreign_key_checks import Written
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
 from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.write_set import WriteSet
-from exdbsql.schema.base.overrides import overriding
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.versioning.overrides import overriding
 
 STATEMENT: Final = "ddl"
 EXTENDED_STATEMENT: Final = "ddl1"

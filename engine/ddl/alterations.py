@@ -20,7 +20,6 @@ from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.rebuilds import RowChange
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.action_order import in_steps
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.changes.partition_statements import partition_steps
@@ -34,6 +33,7 @@ from exdbsql.schema.model.table import Check, Column, Table
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.date_style import ISO_LITERALS, ISO_ONLY, DateStyle
+from exdbsql.schema.versioning.overrides import overridable
 
 _NO_TABLES: Final[dict[str, StoredTable]] = {}
 """No expression of a definition reads a table."""

@@ -58,12 +58,10 @@ from exdbsql.engine.txn.rebuilds import (
     verify_rows,
 )
 from exdbsql.engine.txn.row_mapping import RowMapping, Source
-from exdbsql.schema.base.gc_untracking import untrack_each, untrack_nested
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.overrides import active_overrides, overridable
 from exdbsql.schema.changes.composite_changes import drops_attributes
 from exdbsql.schema.changes.relabelling import key_relabelling
 from exdbsql.schema.errors import DataError, DdlNotSupportedError, IntegrityError
+from exdbsql.schema.memory.gc_untracking import untrack_each, untrack_nested
 from exdbsql.schema.model.ddl_statements import (
     AlterTable,
     AlterType,
@@ -76,7 +74,9 @@ from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import REPLICATED, Check, ForeignKey, IndexDef, Table
 from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.wider_types import includes, relaxes_limit
+from exdbsql.schema.versioning.overrides import active_overrides, overridable
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.catalogs import PrivateCatalog

@@ -7,9 +7,9 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import replace
 
 from exdbsql.engine.txn.resolved_ddl import TableChange
-from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.structures.persistent_map import PersistentMap
 
 ColumnIds = PersistentMap[int, Mapping[str, object]]
 

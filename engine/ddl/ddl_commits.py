@@ -49,11 +49,11 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet, write_set_of
 from exdbsql.engine.txn.writes.references import check_new_orphans
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ConflictError, Error
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 _ROUNDS: Final = 3
 """How often a standalone commit catches up with other writers before it does so under the commit lock."""

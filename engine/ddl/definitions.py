@@ -26,12 +26,12 @@ from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
 from exdbsql.engine.txn.rebuilds import RowChange, key_change, loses_key, takes_writes
 from exdbsql.engine.txn.sequences import UNUSED, SequenceValues
 from exdbsql.engine.txn.table_code import SchemaCode
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.persistent_map import PersistentMap
 
 
 class ReservationHolder(Protocol):

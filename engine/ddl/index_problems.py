@@ -14,9 +14,9 @@ from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.rebuilds import verify_rows
 from exdbsql.engine.txn.state import EngineState
-from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexDef
+from exdbsql.schema.threads.decimal_context import in_own_context
 
 
 def review_table(database: SchemaOwner, store: StoredTable, rows: Iterable[Row | None] | None = None) -> None:

@@ -16,7 +16,7 @@ from exdbsql.engine.mvcc.tables.inverted_index import COMPANION, with_companions
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.rebuilds import compiles_current_values, unique_definitions
 from exdbsql.engine.txn.row_mapping import RowMapping
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import with_renamed_columns
 from exdbsql.schema.model.table import Column, IndexDef, Table

@@ -19,13 +19,13 @@ from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.engine.txn.writes.references import check_parents
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.errors import ConflictError, DdlNotSupportedError
 from exdbsql.schema.model.ddl_actions import AddColumn, AlterAction
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.threads.preemption import yielding
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.catalogs import PrivateCatalog

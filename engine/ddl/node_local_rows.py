@@ -34,11 +34,11 @@ from exdbsql.engine.txn.rebuilds import (
     takes_writes,
 )
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
-from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.layouts import Layout
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.threads.decimal_context import in_own_context
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState

@@ -15,7 +15,7 @@ from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.engine.txn.rebuilds import RowChange, clash_in_build, duplicate_key, moved_writes, rekeyed
-from exdbsql.schema.base.preemption import give_way
+from exdbsql.schema.threads.preemption import give_way
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction

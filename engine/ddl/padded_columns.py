@@ -9,7 +9,6 @@ from dataclasses import replace
 
 from exdbsql.engine.txn.rebuilds import compiles_current_values
 from exdbsql.engine.txn.state import EngineState
-from exdbsql.schema.base.startup import in_startup_schema
 from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, AlterAction, AttachPartition, SetType, UseIndex
 from exdbsql.schema.model.ddl_statements import AlterTable, CreatePartition, CreateTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -18,6 +17,7 @@ from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.model.table import Column, ForeignKey, IndexDef, Table, TableKind, UniqueKey
 from exdbsql.schema.types.sql_types import TEXT, array_of
 from exdbsql.schema.types.type_names import parse_type
+from exdbsql.schema.versioning.startup import in_startup_schema
 
 Group = list[tuple[Table, Column]]
 """Columns whose values are compared with each other."""

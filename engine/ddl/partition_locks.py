@@ -1,6 +1,6 @@
 """The table locks that DDL takes in a partition tree, as in PostgreSQL."""
 
-from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, ACCESS_SHARE_LOCK, SHARE_UPDATE_EXCLUSIVE_LOCK
+from exdbsql.schema.isolation.lock_modes import ACCESS_EXCLUSIVE_LOCK, ACCESS_SHARE_LOCK, SHARE_UPDATE_EXCLUSIVE_LOCK
 from exdbsql.schema.model.ddl_actions import AttachPartition, DetachPartition, RenameTable
 from exdbsql.schema.model.ddl_statements import AlterTable, CreatePartition, CreateView, DdlStatement, DropTable
 from exdbsql.schema.model.dictionary import Dictionary

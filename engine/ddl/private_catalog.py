@@ -30,7 +30,6 @@ from exdbsql.engine.txn.foreign_keys import Reference, relinked
 from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.sequences import UNUSED, restarted_by
 from exdbsql.engine.txn.writes.references import check_parents
-from exdbsql.schema.base.copies import replace
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement
@@ -38,6 +37,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_changes import detached_leaves, narrowed_leaves
 from exdbsql.schema.model.table import REPLICATED, Table
 from exdbsql.schema.sqlstate import INVALID_COLUMN_DEFINITION
+from exdbsql.schema.structures.copies import replace
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction

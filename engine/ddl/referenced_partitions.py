@@ -7,10 +7,10 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference
 from exdbsql.engine.txn.referenced_trees import ReferencedTree
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION
+from exdbsql.schema.threads.preemption import yielding
 
 
 def shrunk_references(

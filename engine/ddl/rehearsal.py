@@ -29,13 +29,13 @@ from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import waivers_of
 from exdbsql.engine.txn.write_set import WriteSet, write_set_of
-from exdbsql.schema.base.decimal_context import in_own_context
-from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.errors import ConflictError, OperationalError
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import apply_delta
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.threads.decimal_context import in_own_context
+from exdbsql.schema.threads.preemption import give_way
 
 FEW_ROWS: Final = 5000
 """Up to this many rows are converted and indexed by the commit itself, unless that takes expressions or sent values."""

@@ -16,7 +16,7 @@ from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.commits import check_first_committer
 from exdbsql.engine.txn.rebuilds import RowChange, key_change, moved_writes
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types.codec import pack
 

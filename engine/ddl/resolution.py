@@ -18,9 +18,9 @@ from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.engine.txn.row_mapping import RowMapping, Source
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import delta_between
+from exdbsql.schema.threads.decimal_context import in_own_context
 
 
 def resolve(database: EngineState, transaction: Transaction, catalog: PrivateCatalog) -> ResolvedDdl:

@@ -20,13 +20,13 @@ from exdbsql.engine.txn.foreign_key_checks import Written, orphaned_values, vali
 from exdbsql.engine.txn.foreign_keys import Reference, Waivers
 from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.changes.relabelling import former_keys
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import apply_delta
 from exdbsql.schema.model.layouts import NO_LAYOUTS
 from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.threads.decimal_context import in_own_context
 
 
 @in_own_context

@@ -21,11 +21,11 @@ from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.resolved_ddl import TableChange
 from exdbsql.engine.txn.row_mapping import RowMapping
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.copies import replace
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.wider_types import includes
 
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from exdbsql.engine.ddl.definition_changes import checked_indexes, is_same_table
 from exdbsql.engine.ddl.partition_locks import locks_in_trees
 from exdbsql.engine.txn.sequences import restarted_by
-from exdbsql.schema.base import lock_modes as modes
+from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
 from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, SetFiring, StorageSetting, ValidateConstraint
 from exdbsql.schema.model.ddl_statements import (

@@ -21,8 +21,6 @@ from exdbsql.engine.txn.catalogs import (
     PrivateCatalog,
     no_temporary_tables,
 )
-from exdbsql.schema.base.persistent_map import EMPTY_MAP
-from exdbsql.schema.base.stored_names import bare_name, is_temporary_name, temporary_name
 from exdbsql.schema.changes.table_changes import dependent_views
 from exdbsql.schema.changes.temporary_objects import (
     merged_dictionary,
@@ -35,6 +33,7 @@ from exdbsql.schema.changes.temporary_views import PermanentDefinitions, affecte
 from exdbsql.schema.changes.type_rules import dependents_of
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, temporary_name
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.access_actions import GrantPrivileges, SetOwner
 from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint
@@ -82,6 +81,7 @@ from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.stored_calls import calls_in
 from exdbsql.schema.model.table import ForeignKey, OnCommit, View
 from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION
+from exdbsql.schema.structures.persistent_map import EMPTY_MAP
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction

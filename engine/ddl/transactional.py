@@ -13,7 +13,7 @@ from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.rebuilds import compiles_current_values
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.stored_names import sibling_name
+from exdbsql.schema.lexer.stored_names import sibling_name
 from exdbsql.schema.model.ddl_statements import (
     AlterTrigger,
     CreateIndex,

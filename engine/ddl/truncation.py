@@ -19,11 +19,11 @@ from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.row_mapping import RowMapping
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.model.ddl_statements import NoEffect
 from exdbsql.schema.model.partition_references import keys_to_rows
 from exdbsql.schema.model.table import REPLICATED, TableKind
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.threads.preemption import give_way
 
 FEW_ROWS: Final = 1000
 """Deleting this many rows is cheaper than replacing the table, which outdates its plans."""

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final, Protocol
 from weakref import ref
 
-from exdbsql.schema.base.locks import new_reentrant_lock
+from exdbsql.schema.threads.locks import new_reentrant_lock
 
 log = logging.getLogger("exdbsql.engine")
 

@@ -34,10 +34,10 @@ from exdbsql.engine.disk.rocks import LONGEST_DELAY_S, Cursor, Rocks
 from exdbsql.engine.disk.saved_files import TABLE_FILE, Files, Inventory, list_files, restore_files
 from exdbsql.engine.disk.scrub import FIRST_PASS_S, Scrub
 from exdbsql.engine.disk.ticker import Ticker
-from exdbsql.schema.base.locks import new_reentrant_lock
-from exdbsql.schema.base.shortages import awaiting_descriptors
-from exdbsql.schema.base.supervisor import PROCESS, Supervisor, Task
+from exdbsql.schema.files.shortages import awaiting_descriptors
 from exdbsql.schema.sqlstate import INSUFFICIENT_RESOURCES, IO_ERROR
+from exdbsql.schema.threads.locks import new_reentrant_lock
+from exdbsql.schema.threads.supervisor import PROCESS, Supervisor, Task
 
 T = TypeVar("T")
 

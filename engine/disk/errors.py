@@ -3,8 +3,8 @@
 from typing import TypeGuard
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.shortages import file_sqlstate
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files.shortages import file_sqlstate
 
 
 class DiskError(OperationalError):

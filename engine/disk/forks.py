@@ -16,9 +16,9 @@ from typing import Final, Protocol
 from weakref import WeakSet
 
 from exdbsql.engine.disk.errors import DiskError
-from exdbsql.schema.base.locks import new_lock
-from exdbsql.schema.base.preemption import unpatched
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
+from exdbsql.schema.threads.locks import new_lock
+from exdbsql.schema.threads.preemption import unpatched
 
 _THREADS: Final = Path("/proc/self/task")
 _POLLS: Final = 2000

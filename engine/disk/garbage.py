@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from exdbsql.engine.disk.rocks import TableFile
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 WORTH_BYTES: Final = 1 << 20
 """Less garbage in a range is left to RocksDB."""

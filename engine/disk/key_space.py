@@ -10,7 +10,7 @@ from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.range_cache import Batch
 from exdbsql.engine.disk.readable import Gap, around_gaps, readable
 from exdbsql.engine.disk.rocks import Cursor
-from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.threads.locks import new_lock
 
 if TYPE_CHECKING:
     from exdbsql.engine.disk.disk import Disk

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Final
 
-from exdbsql.schema.base.disk_sync import sync_file, sync_folder
+from exdbsql.schema.files.disk_sync import sync_file, sync_folder
 
 _NAME: Final = "MANIFEST-000001"
 _LOG_NUMBER, _NEXT_FILE, _LAST_SEQUENCE, _NEW_FILE = 2, 3, 4, 100

@@ -9,7 +9,7 @@ from zlib import crc32
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError, disk_error
-from exdbsql.schema.base.file_offsets import read_at, write_at
+from exdbsql.schema.files.file_offsets import read_at, write_at
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
 

@@ -17,7 +17,7 @@ from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.key_space import PREFIX_BYTES
 from exdbsql.engine.disk.readable import Gap, readable
 from exdbsql.engine.disk.rocks import BEYOND_KEYS, Rocks
-from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.threads.locks import new_lock
 
 if TYPE_CHECKING:
     from exdbsql.engine.disk.disk import Disk

@@ -20,9 +20,9 @@ from time import monotonic
 from typing import TYPE_CHECKING, Final, Protocol
 
 from exdbsql.engine.disk.errors import DiskError
-from exdbsql.schema.base.locks import new_reentrant_lock
-from exdbsql.schema.base.shortages import file_sqlstate
+from exdbsql.schema.files.shortages import file_sqlstate
 from exdbsql.schema.sqlstate import DISK_FULL
+from exdbsql.schema.threads.locks import new_reentrant_lock
 
 if TYPE_CHECKING:
     from exdbsql.engine.disk.disk import Disk

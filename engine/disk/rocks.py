@@ -24,9 +24,9 @@ from exdbsql.engine.disk.errors import DiskError, disk_error, is_damage
 from exdbsql.engine.disk.manifest import Listed, write_manifest, write_sequences
 from exdbsql.engine.disk.saved_files import TABLE_FILE, link_file, restore_files
 from exdbsql.engine.disk.write_buffers import WriteBuffers
-from exdbsql.schema.base.locks import new_lock, new_reentrant_lock
-from exdbsql.schema.base.shortages import file_sqlstate
+from exdbsql.schema.files.shortages import file_sqlstate
 from exdbsql.schema.sqlstate import DATA_CORRUPTED, DISK_FULL
+from exdbsql.schema.threads.locks import new_lock, new_reentrant_lock
 
 if HAS_ROCKSDB:
     import rocksdict

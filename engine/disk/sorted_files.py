@@ -13,7 +13,7 @@ from exdbsql.engine.disk.errors import disk_error
 from exdbsql.engine.disk.garbage import Usage
 from exdbsql.engine.disk.key_space import KeySpace, prefix_of
 from exdbsql.engine.disk.rocks import file_writer
-from exdbsql.schema.base.disk_sync import sync_data
+from exdbsql.schema.files.disk_sync import sync_data
 
 _FILE_BYTES: Final = 512 << 20
 """The index and the filter of a file are in memory until it is finished. Many files would make RocksDB delay writes."""

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.schema.base.supervisor import Task
+from exdbsql.schema.threads.supervisor import Task
 
 TICK_S: Final = 0.5
 _BUSY_TICK_S: Final = 0.005

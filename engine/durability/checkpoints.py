@@ -27,9 +27,9 @@ from exdbsql.engine.log.wal import NODE_FORMAT, CheckpointFile, LogReader, Write
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.placement.sizes import resident_bytes
 from exdbsql.engine.txn.state import EngineState
-from exdbsql.schema.base.locks import new_lock
-from exdbsql.schema.base.shortages import SHORTAGES
 from exdbsql.schema.errors import Error
+from exdbsql.schema.files.shortages import SHORTAGES
+from exdbsql.schema.threads.locks import new_lock
 
 log = logging.getLogger("exdbsql.engine")
 

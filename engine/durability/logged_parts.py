@@ -8,7 +8,7 @@ from exdbsql.engine.disk.record_file import RecordFile
 from exdbsql.engine.log.redo import SPILLED
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 _CHANGES_AT: Final = {"rows": 2, "resolved": 3, "prepared": 3}
 

@@ -25,8 +25,8 @@ from exdbsql.engine.txn.ddl_parts import with_parts
 from exdbsql.engine.txn.foreign_key_checks import Written
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet, key_from_wire, rows_by_key
-from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.steps import run_steps
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.threads.steps import run_steps
 
 _GATHERED: Final = ("row", "rows", "sequence")
 """The kinds of record that do not need the rows of earlier ones."""

@@ -10,8 +10,8 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
-from exdbsql.schema.base.disk_sync import sync_file, sync_folder
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.files.disk_sync import sync_file, sync_folder
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.difference import Sides
 from exdbsql.schema.sqlstate import INVALID_SCHEMA_DEFINITION

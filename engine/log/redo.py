@@ -37,8 +37,8 @@ from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.version_vectors import DotRun, Dots
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
-from exdbsql.schema.base.dot_set import Dot
-from exdbsql.schema.base.knowledge import Knowledge, merged
+from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.knowledge import Knowledge, merged
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.codec import pack

@@ -48,11 +48,11 @@ from exdbsql.engine.disk.reserve import BALLAST
 from exdbsql.engine.log import lock_file
 from exdbsql.engine.log.counters import LogCounters
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.disk_sync import make_folder, open_folder, sync_data, sync_file, sync_folder
-from exdbsql.schema.base.file_offsets import write_at
-from exdbsql.schema.base.locks import new_lock
-from exdbsql.schema.base.shortages import file_sqlstate
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files.disk_sync import make_folder, open_folder, sync_data, sync_file, sync_folder
+from exdbsql.schema.files.file_offsets import write_at
+from exdbsql.schema.files.shortages import file_sqlstate
+from exdbsql.schema.threads.locks import new_lock
 
 log = logging.getLogger("exdbsql.engine")
 

@@ -13,7 +13,7 @@ from exdbsql.engine.mvcc.dots.dot_space import DotSpace
 from exdbsql.engine.mvcc.dots.version_vectors import KeyDots
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.dot_set import Dot
+from exdbsql.schema.distribution.dot_set import Dot
 
 _Ranges = list[tuple[bytes, bytes | None]]
 

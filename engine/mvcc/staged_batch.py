@@ -32,8 +32,8 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS, Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import Error
+from exdbsql.schema.threads.steps import Steps
 
 FEW_ROWS: Final = 500
 """The commit writes so many narrow rows in less time than an ingestion takes."""

@@ -7,7 +7,7 @@ from exdbsql.engine.disk.key_space import PREFIX_BYTES
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.dots.dot_moves import space_of_dots
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.lexer.stored_names import bare_name
 
 
 class _Database(Protocol):

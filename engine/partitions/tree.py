@@ -12,11 +12,11 @@ from exdbsql.engine.mvcc.tables.storage import PLACES
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.bounds import Bounds, bounds_of, key_reader, projection
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import IntegrityError
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.partition_tree import key_as_index
 from exdbsql.schema.model.table import IndexColumn, Table
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 
 @lazy_dataclass(frozen=True, eq=False)

@@ -24,11 +24,11 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.placement.sizes import added_bytes, bytes_in_memory
-from exdbsql.schema.base.locks import new_lock
-from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.base.supervisor import Supervisor, Task
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.table import StorageOption, Table
+from exdbsql.schema.threads.locks import new_lock
+from exdbsql.schema.threads.supervisor import Supervisor, Task
 
 log = logging.getLogger("exdbsql.engine")
 

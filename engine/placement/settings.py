@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.table import StorageOption
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 LARGEST_BUDGET: Final = 1 << 30
 LARGEST_CACHE: Final = 512 << 20

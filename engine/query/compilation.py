@@ -52,8 +52,8 @@ from exdbsql.engine.query.short_statements import has_few_rows, is_restartable, 
 from exdbsql.engine.query.statistics import DatabaseStatistics
 from exdbsql.engine.query.templates import Template
 from exdbsql.engine.query.variants import Asked, Run, Variant, Variants, size_of_questions
-from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK, ROW_SHARE_LOCK, TableLocks
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK, ROW_SHARE_LOCK, TableLocks
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_tree import with_partitions
 from exdbsql.schema.model.search_path import Names, SearchPath

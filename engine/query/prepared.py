@@ -28,8 +28,8 @@ from exdbsql.engine.query.variants import Run
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.engine.txn.table_scan import reads_disk
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.lock_modes import TableLocks
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
+from exdbsql.schema.isolation.lock_modes import TableLocks
 from exdbsql.schema.model.access import Requirement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Sequence as SequenceDefinition

@@ -29,8 +29,8 @@ from exdbsql.engine.query.codegen.operands import (
 from exdbsql.engine.query.ir.expressions import Expr, InArray, InList, ParamList
 from exdbsql.engine.query.ir.plan import Access, ListAccess, RangeAccess, Scan, SeekAccess
 from exdbsql.engine.query.runtime.ranges import KeyRanges
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import IntegrityError, NotSupportedError
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 Buffers = Mapping[StoredTable, Overlay]
 Ask = Callable[[Any, Buffers, Sequence[Any]], Any]

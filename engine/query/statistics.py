@@ -62,8 +62,8 @@ from exdbsql.engine.query.rules.access import access_paths
 from exdbsql.engine.query.rules.access.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.txn.rebuilds import unique_definitions
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.table import IndexDef, Table
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.values import date_style
 
 _SMALL_TABLE: Final = 32

@@ -23,7 +23,7 @@ from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.lazy import Lazy
 from exdbsql.engine.query.questions import EXACT, UNANSWERED, Buffers, Execution, Question, rows_and_place, table_size
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 Run = Callable[[Any, tuple[Any, ...]], Any]
 Asked = Mapping[Hashable, tuple[Question, Any]]

@@ -4,11 +4,11 @@ from collections.abc import Callable
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.version_vectors import covers, is_other_lineage, is_resolution, node_of
-from exdbsql.schema.base.dot_set import Dot
-from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.shipment import RowFilter
+from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.shipment import RowFilter
 from exdbsql.schema.errors import Error
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 
 @lazy_dataclass(frozen=True)

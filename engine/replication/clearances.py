@@ -27,11 +27,11 @@ from operator import and_, or_
 from typing import Final
 
 from exdbsql.engine.mvcc.dots.version_vectors import node_of
-from exdbsql.schema.base.dot_set import DotSet
-from exdbsql.schema.base.knowledge import Knowledge, merged
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.shipment import Inventory
-from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.distribution.dot_set import DotSet
+from exdbsql.schema.distribution.knowledge import Knowledge, merged
+from exdbsql.schema.distribution.shipment import Inventory
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.steps import Steps
 
 GRACE_ANSWERS: Final = 8640
 """The grace period is between one and two times this many answers of a member. They take a day while it is connected."""

@@ -32,11 +32,11 @@ from exdbsql.engine.replication.missed_changes import report_missed, report_repl
 from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange
 from exdbsql.engine.replication.row_merge import RowMerge, altered_table
 from exdbsql.engine.txn.commits import release
-from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.shipment import Condition, Inventory, Phase, Progress, RowFilter, TableShipment
-from exdbsql.schema.base.steps import BLOCKED, BYTES_PER_ROW, Steps, run_steps
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.shipment import Condition, Inventory, Phase, Progress, RowFilter, TableShipment
 from exdbsql.schema.errors import IntegrityError, OperationalError, ProgrammingError
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, UNIQUE_VIOLATION, WRONG_OBJECT_TYPE
+from exdbsql.schema.threads.steps import BLOCKED, BYTES_PER_ROW, Steps, run_steps
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState

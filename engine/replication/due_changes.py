@@ -8,8 +8,8 @@ The node therefore marks the old dot as *due*, until a shipment has *repeated* i
 from collections.abc import Sequence
 
 from exdbsql.engine.replication.prepared_exchange import Incoming
-from exdbsql.schema.base.dot_set import DotSet
-from exdbsql.schema.base.knowledge import Knowledge
+from exdbsql.schema.distribution.dot_set import DotSet
+from exdbsql.schema.distribution.knowledge import Knowledge
 
 
 def note_repeated(incoming: Incoming, row_filter: str | None, shipped: Knowledge) -> None:

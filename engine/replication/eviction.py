@@ -30,11 +30,11 @@ from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.reads import NEWEST_READS
 from exdbsql.engine.txn.row_locker import Space
-from exdbsql.schema.base.dot_set import Dot
-from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.shipment import Condition, Inventory, RowFilter
-from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.shipment import Condition, Inventory, RowFilter
 from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.threads.steps import Steps
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState

@@ -22,8 +22,8 @@ from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExcha
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Value
 from exdbsql.engine.txn.reads import NEWEST_READS
-from exdbsql.schema.base.shipment import Phase, Progress, ScratchMap
-from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.distribution.shipment import Phase, Progress, ScratchMap
+from exdbsql.schema.threads.steps import Steps
 
 _DISK_COST: Final = 8
 """A step has so many times fewer rows if its lookups go to disk."""

@@ -11,9 +11,9 @@ from exdbsql.engine.mvcc.dots.version_vectors import node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.txn.constraints import key_text
-from exdbsql.schema.base.dot_set import Dot
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 NAMED: Final = 10
 """So many rows are named."""

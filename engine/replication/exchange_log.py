@@ -18,10 +18,10 @@ from exdbsql.engine.replication.pieces import cost_of
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange, piece_from_wire
 from exdbsql.engine.replication.spilled_changes import Piece
 from exdbsql.engine.txn.commits import reserve
-from exdbsql.schema.base.dot_set import Dot
-from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.shipment import Phase, Progress
-from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps, run_steps
+from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.shipment import Phase, Progress
+from exdbsql.schema.threads.steps import BYTES_PER_ROW, Steps, run_steps
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState

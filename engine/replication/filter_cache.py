@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.shipment import RowFilter
+from exdbsql.schema.distribution.shipment import RowFilter
 from exdbsql.schema.errors import ConflictError, Error
 from exdbsql.schema.model.dictionary import Dictionary
 

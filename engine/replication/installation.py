@@ -22,10 +22,10 @@ from exdbsql.engine.mvcc.staged_batch import apply_spilled
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.engine.txn.disk_faults import halting
-from exdbsql.schema.base.dot_set import Dot
-from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.shipment import Phase, Progress
-from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.shipment import Phase, Progress
+from exdbsql.schema.threads.steps import Steps
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState

@@ -16,11 +16,11 @@ from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.txn.index_scan import scan
 from exdbsql.engine.txn.reads import NEWEST_READS
 from exdbsql.engine.txn.state import EngineState
-from exdbsql.schema.base.dot_set import Dot
-from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.preemption import give_way, yielding
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.threads.preemption import give_way, yielding
 
 T = TypeVar("T")
 

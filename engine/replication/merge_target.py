@@ -16,10 +16,10 @@ from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming,
 from exdbsql.engine.replication.resolution import Version
 from exdbsql.engine.replication.spilled_changes import Piece
 from exdbsql.engine.txn import constraints
-from exdbsql.schema.base.dot_set import Dot
-from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.shipment import ChangeColumns
-from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.shipment import ChangeColumns
+from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.types.codec import is_identical
 
 if TYPE_CHECKING:

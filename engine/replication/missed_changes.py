@@ -9,9 +9,9 @@ import logging
 
 from exdbsql.engine.mvcc.dots.conflict_log import MAX_ENTRIES
 from exdbsql.engine.mvcc.dots.version_vectors import node_of
-from exdbsql.schema.base.dot_set import DotSet
-from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.stored_names import without_prefixes
+from exdbsql.schema.distribution.dot_set import DotSet
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.lexer.stored_names import without_prefixes
 
 log = logging.getLogger("exdbsql.cluster")
 

@@ -6,7 +6,7 @@ from typing import Final, TypeVar
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.steps import BYTES_PER_ROW
+from exdbsql.schema.threads.steps import BYTES_PER_ROW
 from exdbsql.schema.types.codec import pack
 
 T = TypeVar("T")

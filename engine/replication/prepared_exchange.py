@@ -25,12 +25,12 @@ from exdbsql.engine.replication.spilled_changes import Piece, SpilledChanges
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.rebuilds import RowChange, key_change, loses_key, moved_writes
 from exdbsql.engine.txn.write_set import key_from_wire, rows_by_key
-from exdbsql.schema.base.dot_set import NO_DOTS, Dot, DotSet
-from exdbsql.schema.base.hybrid_clock import FIRST_TIMESTAMP, next_counter
-from exdbsql.schema.base.knowledge import Knowledge, merged
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.shipment import Phase, Progress, ScratchMap
-from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps
+from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot, DotSet
+from exdbsql.schema.distribution.hybrid_clock import FIRST_TIMESTAMP, next_counter
+from exdbsql.schema.distribution.knowledge import Knowledge, merged
+from exdbsql.schema.distribution.shipment import Phase, Progress, ScratchMap
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.steps import BYTES_PER_ROW, Steps
 
 if TYPE_CHECKING:
     from exdbsql.engine.placement.placement import Placement

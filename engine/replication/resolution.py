@@ -21,8 +21,8 @@ from typing import Any, Final, NamedTuple
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.conflict_log import ResolvedConflict
 from exdbsql.engine.mvcc.dots.version_vectors import is_resolution, node_of
-from exdbsql.schema.base.dot_set import Dot
-from exdbsql.schema.base.hybrid_clock import is_timestamp
+from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.hybrid_clock import is_timestamp
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.codec import is_identical, pack
 from exdbsql.schema.types.key_encoding import encode_key

@@ -46,10 +46,10 @@ from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming,
 from exdbsql.engine.replication.resolution import KEEP_SOURCE, Resolution, Resolver, Version, are_separate_writes
 from exdbsql.engine.replication.spilled_changes import Piece
 from exdbsql.engine.txn import constraints
-from exdbsql.schema.base.dot_set import Dot, DotSet
-from exdbsql.schema.base.hybrid_clock import is_timestamp
-from exdbsql.schema.base.knowledge import NO_KNOWLEDGE, Knowledge, merged
-from exdbsql.schema.base.shipment import (
+from exdbsql.schema.distribution.dot_set import Dot, DotSet
+from exdbsql.schema.distribution.hybrid_clock import is_timestamp
+from exdbsql.schema.distribution.knowledge import NO_KNOWLEDGE, Knowledge, merged
+from exdbsql.schema.distribution.shipment import (
     EXCLUDED,
     Change,
     ChangeColumns,
@@ -58,9 +58,9 @@ from exdbsql.schema.base.shipment import (
     TableShipment,
     columns_of,
 )
-from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps
 from exdbsql.schema.errors import ConflictError, ProtocolError
 from exdbsql.schema.model.conflict_policy import NEWEST_WINS
+from exdbsql.schema.threads.steps import BYTES_PER_ROW, Steps
 from exdbsql.schema.types.codec import is_identical
 
 if TYPE_CHECKING:

@@ -11,8 +11,8 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.pieces import piece_rows
 from exdbsql.engine.txn.foreign_keys import Reference, Value
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.shipment import ScratchMap
-from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.distribution.shipment import ScratchMap
+from exdbsql.schema.threads.steps import Steps
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState

@@ -17,12 +17,12 @@ from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all, node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.pieces import piece_rows, read_slices
 from exdbsql.engine.txn.reads import Reads
-from exdbsql.schema.base.dot_set import DotSet
-from exdbsql.schema.base.knowledge import Bookmark, Knowledge, merged
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.shipment import EXCLUDED, Change, ChangeColumns, RowFilter, TableShipment
+from exdbsql.schema.distribution.dot_set import DotSet
+from exdbsql.schema.distribution.knowledge import Bookmark, Knowledge, merged
+from exdbsql.schema.distribution.shipment import EXCLUDED, Change, ChangeColumns, RowFilter, TableShipment
 from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState

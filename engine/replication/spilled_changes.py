@@ -12,7 +12,7 @@ from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.dot_set import Dot
+from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.types.codec import pack, unpack_tuples
 from exdbsql.schema.types.key_encoding import encode_key
 

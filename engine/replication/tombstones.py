@@ -13,11 +13,11 @@ from exdbsql.engine.replication.clearances import Clearances
 from exdbsql.engine.replication.eviction import altered_during, evict_keys
 from exdbsql.engine.replication.pieces import pieces
 from exdbsql.engine.replication.shipments import form_of
-from exdbsql.schema.base.dot_set import DotSet
-from exdbsql.schema.base.knowledge import merged
-from exdbsql.schema.base.shipment import Inventory
-from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.distribution.dot_set import DotSet
+from exdbsql.schema.distribution.knowledge import merged
+from exdbsql.schema.distribution.shipment import Inventory
 from exdbsql.schema.model.conflict_policy import NEWEST_WINS
+from exdbsql.schema.threads.steps import Steps
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState

@@ -8,7 +8,7 @@ from exdbsql.engine.routines.builder import Builder, Code, tuple_of
 from exdbsql.engine.routines.casts import declared_fields
 from exdbsql.engine.routines.embedded import Dynamic, Embedded
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.statements import first_keywords
+from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.commands import STACKED_ITEMS
 from exdbsql.schema.plpgsql.nodes import Reference

@@ -19,10 +19,10 @@ from exdbsql.engine.routines.casts import Typed
 from exdbsql.engine.routines.commands import Commands
 from exdbsql.engine.routines.returns import Returns
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import give_way
-from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Reference
+from exdbsql.schema.threads.preemption import give_way
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import INTEGER, TEXT, record_of
 from exdbsql.schema.values.record import Record, Shape
 

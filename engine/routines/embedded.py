@@ -29,8 +29,8 @@ from exdbsql.engine.routines.results import Finish, Loop, ResultRows, SingleValu
 from exdbsql.engine.txn.routine_host import Variable, Variables
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.statements import first_keywords, split_statements
 from exdbsql.schema.errors import Error
+from exdbsql.schema.lexer.statements import first_keywords, split_statements
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Sql

@@ -13,8 +13,8 @@ from exdbsql.engine.routines.casts import Typed
 from exdbsql.engine.txn.routine_host import RoutineHost
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.errors import Error, raised_error
+from exdbsql.schema.notices import Notice
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.conditions import is_sqlstate, matches, states_of
 

@@ -11,11 +11,11 @@ from exdbsql.engine.query.semantics.plan_dependencies import recorded_names
 from exdbsql.engine.routines.casts import Casts
 from exdbsql.engine.txn.routine_host import RoutineHost, Variable, Variables
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.search_path import ALL_NAMES, Names
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Reference
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import RECORD, SqlType, record_of
 from exdbsql.schema.values.record import Shape

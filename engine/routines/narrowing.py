@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr
 from exdbsql.engine.query.ir.plan import rewrite
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BIGINT, DOUBLE, INTEGER, SMALLINT
 
 _ARITHMETIC: Final = frozenset({"+", "-", "*", "/", "%", "cast", "abs", "sqrt"})

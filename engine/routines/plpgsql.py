@@ -26,15 +26,15 @@ from exdbsql.engine.routines.returns import RESULTS, Result, Returns
 from exdbsql.engine.routines.validation import check_row_versions, check_signature, check_syntax, positions_in
 from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction, RoutineHost, TriggerCall, TriggerFunction
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.decimal_context import NumericContext
-from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Reference, Variable
 from exdbsql.schema.plpgsql.parser import compilation_context, parse_body
 from exdbsql.schema.plpgsql.source import Heading
+from exdbsql.schema.threads.decimal_context import NumericContext
 from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import POLYMORPHIC, TRIGGER, VOID, is_polymorphic

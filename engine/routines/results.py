@@ -12,8 +12,8 @@ from exdbsql.engine.routines.errors import fail
 from exdbsql.engine.txn.routine_host import Columns, NestedStatement, RoutineHost
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_text
 from exdbsql.schema.errors import ProgrammingError, raised_error
+from exdbsql.schema.lexer.identifiers import quote_text
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import SqlType

@@ -14,9 +14,9 @@ from exdbsql.engine.query.semantics.routine_bodies import SqlArguments, body_sta
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.routines.sql_results import Columns, result_expression, result_function
 from exdbsql.engine.txn.routine_host import NestedStatement, RoutineCall, RoutineFunction, RoutineHost
-from exdbsql.schema.base.statements import first_keywords
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema.lexer.statements import first_keywords
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax.parse import is_utility, parse_statement

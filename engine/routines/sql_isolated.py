@@ -18,17 +18,17 @@ from exdbsql.engine.query.prepare import Planner
 from exdbsql.engine.query.prepared import record_shape
 from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction, RoutineHost, Variables
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.notices import Notice
-from exdbsql.schema.base.preemption import give_way, preempted
-from exdbsql.schema.base.recursion import recursive
-from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.errors import Error, OperationalError, ProgrammingError
+from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.named_routines import own_path
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.notices import Notice
 from exdbsql.schema.syntax.parse import is_utility
+from exdbsql.schema.threads.preemption import give_way, preempted
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.values.date_style import ISO_ONLY
 
 T = TypeVar("T")

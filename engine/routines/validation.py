@@ -9,9 +9,9 @@ from exdbsql.engine.query.binder.system.version_check import mentions_versions
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.txn.routine_host import RoutineHost
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.model.routines import INVALID_DEFINITION, Routine
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.parser import compilation_context

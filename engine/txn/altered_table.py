@@ -27,10 +27,10 @@ from exdbsql.engine.txn.rebuilds import (
     unique_definitions,
 )
 from exdbsql.engine.txn.row_mapping import RowMapping
-from exdbsql.schema.base.decimal_context import in_own_context
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.decimal_context import in_own_context
 
 
 @lazy_dataclass()

@@ -10,12 +10,12 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, Reference
 from exdbsql.engine.txn.sequences import SequenceValues
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.changes.temporary_objects import merged_dictionary
 from exdbsql.schema.changes.temporary_views import PermanentDefinitions, with_followed_views
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 K = TypeVar("K")
 V = TypeVar("V")

@@ -27,10 +27,10 @@ from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
 from exdbsql.engine.txn.write_set import WriteSet
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 Changes = list[tuple[StoredTable, Mapping[Key, Row | None]]]
 """Per table, the new row of each key, or None where it goes."""

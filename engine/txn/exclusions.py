@@ -13,7 +13,7 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.tables.overlay import Overlay
-from exdbsql.schema.base.preemption import give_way
+from exdbsql.schema.threads.preemption import give_way
 from exdbsql.schema.values.spans import ConflictSet
 
 Clash = tuple[Any, Any]

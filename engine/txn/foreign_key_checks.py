@@ -27,10 +27,10 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, ForeignKeyGraph, Reference, Value, Waivers
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.relabelling import former_keys
 from exdbsql.schema.errors import ConflictError, IntegrityError
 from exdbsql.schema.model.table import ReferentialAction
+from exdbsql.schema.versioning.overrides import overridable
 
 Changes = Sequence[tuple[StoredTable, Mapping[Key, Row | None]]]
 Written = Mapping[int, Mapping[Key, Row | None]]

@@ -24,13 +24,13 @@ from exdbsql.engine.txn.reads import NEWEST_READS, Reads
 from exdbsql.engine.txn.reference_casts import Cast, column_cast, key_cast
 from exdbsql.engine.txn.referenced_trees import ReferencedTree, WithLeaves
 from exdbsql.engine.txn.table_scan import reads_disk
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.persistent_map import PersistentMap
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import ConflictError, IntegrityError, InternalError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import ForeignKey, Table, TableKind
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, INVALID_FOREIGN_KEY
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.persistent_map import PersistentMap
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.text_types import value_in_message
 
 Value = Any

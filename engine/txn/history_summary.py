@@ -17,7 +17,7 @@ from dataclasses import astuple, field
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.mvcc.base.versions import Key
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.key_encoding import encode_key
 
 KEPT_BYTES: Final = 32 << 20

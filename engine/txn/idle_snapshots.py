@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.tables.overlay import changed_among
 from exdbsql.engine.txn.transaction import Released, Transaction
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.errors import Error
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState

@@ -16,11 +16,11 @@ from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex, Known
 from exdbsql.engine.mvcc.tables.index import OUTSIDE
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base import outside_data
-from exdbsql.schema.base.decimal_context import in_own_context
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import Error
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.decimal_context import in_own_context
 from exdbsql.schema.types.codec import pack, unpack_tuples
+from exdbsql.schema.versioning import outside_data
 
 Values = dict[str, dict[Key, Any]]
 """Index values by index name and row key."""

@@ -11,7 +11,7 @@ from exdbsql.engine.mvcc.base.sorted_set import Bound
 from exdbsql.engine.mvcc.tables.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.tables.storage import View
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 
 
 def read_whole(txn: View, index: Index, start: Bound, stop: Bound) -> Iterable[Any] | None:

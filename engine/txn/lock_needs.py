@@ -22,8 +22,8 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.row_locker import Need, Space
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import is_enforced
-from exdbsql.schema.base.lock_modes import EXCLUSION, EXCLUSIVE, KEY_SHARE, PROBE, REPLACED, UPDATED
-from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.isolation.lock_modes import EXCLUSION, EXCLUSIVE, KEY_SHARE, PROBE, REPLACED, UPDATED
+from exdbsql.schema.threads.preemption import give_way, preempted
 
 RowChange = tuple[Key, Row | None, Row | None]
 """A key with its committed row and its new row."""

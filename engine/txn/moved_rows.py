@@ -14,8 +14,8 @@ from typing import Final
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.constraints import write_conflict
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.threads.preemption import yielding
 
 Origins = dict[Key, Key | None]
 """For each key that a row has left or entered: the committed key of the row that is there now, or None.

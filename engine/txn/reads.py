@@ -26,9 +26,9 @@ from exdbsql.engine.txn.index_scan import (
 )
 from exdbsql.engine.txn.old_searches import search_old
 from exdbsql.engine.txn.table_scan import StreamingScan, TableScan, is_large, reads_disk
-from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
+from exdbsql.schema.threads.preemption import give_way, preempted
 
 _POINTER_BYTES: Final = 8
 _LARGE_BUCKET: Final = 256

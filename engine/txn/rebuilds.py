@@ -29,7 +29,6 @@ from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.inverted_index import make_inverted_index, with_companions
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.constraints import index_value_text
-from exdbsql.schema.base.overrides import active_overrides, overriding
 from exdbsql.schema.changes.relabelling import key_relabelling
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -38,6 +37,7 @@ from exdbsql.schema.sqlstate import EXCLUSION_VIOLATION, UNIQUE_VIOLATION
 from exdbsql.schema.types.nested_types import converts_to
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.wider_types import includes
+from exdbsql.schema.versioning.overrides import active_overrides, overriding
 
 RowChange = Callable[[Row], Row]
 

@@ -9,9 +9,9 @@ from dataclasses import field
 from typing import Any
 
 from exdbsql.engine.txn.row_mapping import RowMapping
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.delta import Delta, delta_from_wire, delta_to_wire
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.codec import pack, unpack, unpack_tuples
 
 Positions = Mapping[int, tuple[int, bool]]

@@ -9,11 +9,11 @@ from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from exdbsql.engine.mvcc.base.versions import Row
-from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.triggers import Event, Trigger
+from exdbsql.schema.notices import Notice
 from exdbsql.schema.types.domain_types import variable_collation
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.record import Shape

@@ -15,9 +15,9 @@ from exdbsql.engine.txn.large.backlog import room_for
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.moved_rows import moved_keys
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED
-from exdbsql.schema.base.lock_modes import KEY_SHARE, PROBE
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
+from exdbsql.schema.isolation.lock_modes import KEY_SHARE, PROBE
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 
 T = TypeVar("T")
 

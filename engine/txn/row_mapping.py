@@ -14,9 +14,9 @@ from exdbsql.engine.mvcc.base.projection import Projection
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.txn.computed_values import ComputedValues
 from exdbsql.engine.txn.rebuilds import RowChange
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.changes.relabelling import relabelled
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import SqlType
 
 

@@ -24,9 +24,6 @@ from threading import Lock
 from typing import Final, Protocol
 
 from exdbsql.engine.txn.sequence_ledger import Ledger
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.locks import new_lock
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.alter_identity import identity_sequence
 from exdbsql.schema.errors import DataError, OperationalError
 from exdbsql.schema.model.changed_objects import changed_sequences
@@ -39,6 +36,9 @@ from exdbsql.schema.sqlstate import (
     OBJECT_NOT_IN_PREREQUISITE_STATE,
     SEQUENCE_GENERATOR_LIMIT_EXCEEDED,
 )
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.locks import new_lock
+from exdbsql.schema.versioning.overrides import overridable
 
 BLOCK: Final = 32
 LARGEST_BLOCK: Final = 1024

@@ -21,8 +21,8 @@ from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.read_set import Range, ReadSet, TableReads
 from exdbsql.engine.txn.reads import primary_of
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.threads.locks import new_lock
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState

@@ -20,9 +20,9 @@ from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.read_set import Range, ReadSet, TableReads, lies_in
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.table import IndexColumn, TableKind
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 MAX_GUARDED: Final = 10_000
 """Keys, values and ranges of one table; above that the whole table counts as read."""

@@ -11,11 +11,10 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 from uuid import UUID
 
 from exdbsql.engine.txn.sequences import Position, SequenceLog, SequenceValues, after_value
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.identifiers import did_you_mean, fold, truncate_name
-from exdbsql.schema.base.preemption import give_way, preempted
-from exdbsql.schema.base.stored_names import is_temporary_name
 from exdbsql.schema.errors import OperationalError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import did_you_mean, fold, truncate_name
+from exdbsql.schema.lexer.stored_names import is_temporary_name
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey
 from exdbsql.schema.model.search_path import DEFAULT_PATH
 from exdbsql.schema.model.table import Sequence
@@ -25,6 +24,7 @@ from exdbsql.schema.sqlstate import (
     UNDEFINED_TABLE,
     WRONG_OBJECT_TYPE,
 )
+from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.values.date_style import DateStyle
 from exdbsql.schema.values.uuids import random_uuid
 

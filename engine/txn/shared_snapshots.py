@@ -8,7 +8,7 @@ from weakref import ref
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 
 @lazy_dataclass(frozen=True)

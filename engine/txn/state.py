@@ -47,15 +47,15 @@ from exdbsql.engine.txn.sequences import Detached, SequenceLog, SequenceValues
 from exdbsql.engine.txn.serializable import RecentChanges, SerializableTransaction
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.hybrid_clock import wall_clock_us
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
-from exdbsql.schema.base.locks import new_lock
-from exdbsql.schema.base.persistent_map import PersistentMap
-from exdbsql.schema.base.supervisor import Supervisor
+from exdbsql.schema.distribution.hybrid_clock import wall_clock_us
 from exdbsql.schema.errors import InterfaceError, NotSupportedError
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.system_tables import SYSTEM_TABLES
+from exdbsql.schema.structures.persistent_map import PersistentMap
+from exdbsql.schema.threads.locks import new_lock
+from exdbsql.schema.threads.supervisor import Supervisor
 
 _SNAPSHOT_LEVELS: Final = (REPEATABLE_READ, READ_COMMITTED)
 

@@ -9,7 +9,7 @@ from exdbsql.engine.mvcc.base.batches import CACHED_ROWS, batches_of
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.storage import View
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.types.value_size import rows_fit
 
 COPIED_ROWS: Final = 16_384

@@ -39,9 +39,9 @@ from exdbsql.engine.txn.row_rules import row_rules
 from exdbsql.engine.txn.session_sequences import NO_SESSION_VALUES, Sequences, SessionValues
 from exdbsql.engine.txn.triggers.deferred import DeferredEvents, check_definitions_kept
 from exdbsql.engine.txn.waivers import Waiver
-from exdbsql.schema.base.stored_names import is_temporary_name
 from exdbsql.schema.changes.temporary_objects import with_current_roles
 from exdbsql.schema.errors import InterfaceError, OperationalError
+from exdbsql.schema.lexer.stored_names import is_temporary_name
 from exdbsql.schema.model.access import Access
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary

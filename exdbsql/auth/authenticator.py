@@ -22,10 +22,10 @@ from exdbsql.auth.peer import Peer
 from exdbsql.auth.scram import ClientExchange, ServerExchange, proofs_in
 from exdbsql.auth.tls import ServerCertificate
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.locks import new_lock
-from exdbsql.schema.base.passwords import ITERATIONS, SALT_BYTES, Verifier, parse_verifier
+from exdbsql.schema.credentials.passwords import ITERATIONS, SALT_BYTES, Verifier, parse_verifier
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.access import SUPERUSER, Access
+from exdbsql.schema.threads.locks import new_lock
 
 log = logging.getLogger("exdbsql.auth")
 

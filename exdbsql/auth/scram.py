@@ -4,8 +4,8 @@ PostgreSQL ignores the user name in the messages, and accepts any salt and itera
 server replaces some of its attributes, and the client does without it. scramp is imported on first use, because its
 import is slow.
 
-A client cannot know which form of its password (:mod:`exdbsql.schema.base.saslprep`) the server has. It sends the proof
-of a second form in the extension attribute ``x``, which other servers ignore.
+A client cannot know which form of its password (:mod:`exdbsql.schema.credentials.saslprep`) the server has. It sends
+the proof of a second form in the extension attribute ``x``, which other servers ignore.
 """
 
 import copy
@@ -18,8 +18,8 @@ from contextlib import contextmanager, suppress
 from itertools import product
 from typing import Final
 
-from exdbsql.schema.base.passwords import ITERATIONS, SALT_BYTES, Verifier, derive_keys
-from exdbsql.schema.base.saslprep import password_forms
+from exdbsql.schema.credentials.passwords import ITERATIONS, SALT_BYTES, Verifier, derive_keys
+from exdbsql.schema.credentials.saslprep import password_forms
 from exdbsql.schema.errors import ProtocolError
 
 MECHANISM: Final = "SCRAM-SHA-256"

@@ -10,9 +10,9 @@ from typing import Final
 
 from exdbsql.backup.information import PathName
 from exdbsql.engine.log.wal import io_error
-from exdbsql.schema.base.disk_sync import sync_data, sync_file, sync_folder
-from exdbsql.schema.base.local_paths import local_path, refuse_url
 from exdbsql.schema.errors import InvalidParameterError
+from exdbsql.schema.files.disk_sync import sync_data, sync_file, sync_folder
+from exdbsql.schema.files.local_paths import local_path, refuse_url
 
 UNFINISHED: Final = ".partial"
 SYNC_BYTES: Final = 4 << 20

@@ -24,8 +24,8 @@ from exdbsql.engine.durability.image import load
 from exdbsql.engine.log.wal import refuse_unfinished_restore
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.disk_sync import sync_folder
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files.disk_sync import sync_folder
 from exdbsql.schema.model.dictionary import Dictionary
 
 BACKUP: Final = "backup"

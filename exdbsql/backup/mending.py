@@ -25,13 +25,13 @@ from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.constraints import key_text
 from exdbsql.engine.txn.foreign_key_checks import Written, validate_rows
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
-from exdbsql.schema.base.copies import replace
 from exdbsql.schema.errors import ConflictError, Error, OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
+from exdbsql.schema.structures.copies import replace
 
 _UNVERIFIED: Final = (
     "commits after a lost one are included: if that one changed keys or columns, their values can be in the wrong rows"

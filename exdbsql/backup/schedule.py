@@ -19,8 +19,8 @@ from exdbsql.backup.information import ScheduleStatus, canceled
 from exdbsql.backup.source import BackupSource
 from exdbsql.backup.writer import write_backup
 from exdbsql.common.schedule import Schedule
-from exdbsql.schema.base.disk_sync import make_folder, sync_folder
 from exdbsql.schema.errors import Error
+from exdbsql.schema.files.disk_sync import make_folder, sync_folder
 
 log = logging.getLogger("exdbsql.backup")
 

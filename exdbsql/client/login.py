@@ -11,8 +11,8 @@ from exdbsql.common.address import LIBPQ_SCHEMES, Address, SharedName, Target
 from exdbsql.protocol import login_messages, messages
 from exdbsql.protocol.wire_socket import WireSocket
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.version import PACKAGE_VERSION
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.versioning.version import PACKAGE_VERSION
 
 CLIENT: Final = f"exdbsql-python {PACKAGE_VERSION}"
 PASSWORD_VARIABLE: Final = "EXDB_PASSWORD"

@@ -20,8 +20,8 @@ from typing import Any
 from exdbsql.auth.tls import SSL_MODES, SYSTEM_ROOTS
 from exdbsql.common.address import LIBPQ_SCHEMES, LIBPQ_VARIABLES, Target
 from exdbsql.common.startup_options import parse_options
-from exdbsql.schema.base.local_paths import refuse_url
 from exdbsql.schema.errors import InterfaceError
+from exdbsql.schema.files.local_paths import refuse_url
 
 LONGEST_S = 86400.0
 _KEEPALIVE_OPTIONS = ("keepalives", "keepalives_idle", "keepalives_interval", "keepalives_count", "tcp_user_timeout")

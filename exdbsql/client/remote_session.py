@@ -33,8 +33,6 @@ from exdbsql.protocol.remote_calls import RemoteCalls
 from exdbsql.protocol.wire_socket import WireSocket
 from exdbsql.replication.commit_ids import SESSION_BYTES, name_of, text_of, text_of_bound
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.identifiers import quote_name, quote_text
-from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import (
     CommitOutcomeUnknownError,
     DataError,
@@ -44,6 +42,8 @@ from exdbsql.schema.errors import (
     OperationalError,
     ProtocolError,
 )
+from exdbsql.schema.lexer.identifiers import quote_name, quote_text
+from exdbsql.schema.threads.locks import new_lock
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary

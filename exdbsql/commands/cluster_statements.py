@@ -17,8 +17,8 @@ import re
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.common.result import Answer, Shape
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.tokens import TokenKind
+from exdbsql.schema.lexer.tokens import TokenKind
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 DETACH = "DETACH"

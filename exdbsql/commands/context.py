@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.session_sequences import SessionValues
     from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.replication.replicator import Replication
-    from exdbsql.schema.base.lock_modes import TableLocks
+    from exdbsql.schema.isolation.lock_modes import TableLocks
     from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase
     from exdbsql.schema.model.dictionary import Dictionary
     from exdbsql.schema.model.table import Table

@@ -14,9 +14,9 @@ from exdbsql.engine.query.semantics.scope import alias_of
 from exdbsql.engine.txn.moved_rows import moved_keys
 from exdbsql.engine.txn.reinsertions import Reinsertions
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax

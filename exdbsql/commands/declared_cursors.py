@@ -25,10 +25,10 @@ from exdbsql.engine.query.functions.output_forms import has_output_form, with_na
 from exdbsql.engine.query.runtime.spilling.work_area import work_area_in
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import did_you_mean
+from exdbsql.schema.lexer.statements import first_keywords
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.utility_reader import UtilityReader
 from exdbsql.schema.values.object_names import with_names

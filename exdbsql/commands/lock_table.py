@@ -5,8 +5,8 @@ from exdbsql.commands.planning.statement_cache import DefinitionsChanged
 from exdbsql.commands.syntax.control import LockTables, Modes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK
 from exdbsql.schema.model.partition_tree import subtree_of
 
 

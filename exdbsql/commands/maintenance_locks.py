@@ -5,8 +5,8 @@ They have no work to do, so each lock is released when it is granted. No mode de
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.no_effect import NoEffect
-from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, SHARE_UPDATE_EXCLUSIVE_LOCK
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, SHARE_UPDATE_EXCLUSIVE_LOCK
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.partition_tree import subtree_of
 
 

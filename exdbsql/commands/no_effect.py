@@ -4,19 +4,19 @@ from itertools import pairwise
 from typing import Final
 
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.stored_names import bare_name, split_name, stored_schema
-from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.changes.ownership import relation_key
 from exdbsql.schema.ddl.names import read_column_names
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import did_you_mean
+from exdbsql.schema.lexer.stored_names import bare_name, split_name, stored_schema
+from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.model.access import ObjectKey, denied, schema_key
 from exdbsql.schema.model.partition_members import index_subtree_of
 from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.row_types import system_table
 from exdbsql.schema.model.search_path import Names, missing_schema
 from exdbsql.schema.model.table import IndexDef
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.utility_reader import UtilityReader
 

@@ -3,8 +3,8 @@
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
-from exdbsql.schema.base.statements import defines_routine
-from exdbsql.schema.base.tokens import Token, TokenKind, scan
+from exdbsql.schema.lexer.statements import defines_routine
+from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
 
 _AFTER_SELECT_LIST: Final = ("from", "where", "group", "order", "limit", "union", "intersect", "except", "on")
 _NESTING: Final = {"(": 1, "[": 1, ")": -1, "]": -1}

@@ -19,10 +19,10 @@ from exdbsql.engine.query.functions.conversions import can_assign
 from exdbsql.engine.query.parser.explain_options import read_explain
 from exdbsql.monitoring.query_text import ParameterValues
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.tokens import scan, tokenize
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import did_you_mean
+from exdbsql.schema.lexer.tokens import scan, tokenize
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.parse import is_utility
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.sql_types import REAL, TEXT, SqlType, array_of

@@ -8,8 +8,8 @@ from exdbsql.engine.query.open_query import OpenQuery
 from exdbsql.engine.query.runtime.spilling.row_file import RowFile
 from exdbsql.engine.query.runtime.spilling.work_area import WorkArea
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.value_size import memory_size
 
 _SAMPLE_ROWS: Final = 16

@@ -60,12 +60,12 @@ from exdbsql.engine.ddl.index_problems import reindex
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.references import set_constraints
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.notices import Notice
-from exdbsql.schema.base.passwords import redact
-from exdbsql.schema.base.statements import first_keywords
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.credentials.passwords import redact
 from exdbsql.schema.errors import InternalError, OperationalError, ProgrammingError
+from exdbsql.schema.lexer.statements import first_keywords
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.access_actions import ConfigureRole
+from exdbsql.schema.notices import Notice
 
 NO_TRANSACTION: Final = Notice("WARNING: there is no transaction in progress", states.NO_ACTIVE_SQL_TRANSACTION)
 _ROLLED_BACK: Final = Notice(

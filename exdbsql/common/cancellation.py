@@ -1,4 +1,4 @@
-"""Stops a statement at its next yield point (:mod:`exdbsql.schema.base.preemption`).
+"""Stops a statement at its next yield point (:mod:`exdbsql.schema.threads.preemption`).
 
 1. A statement is identified by its start time. A request names that time, so it cannot stop a later statement.
 2. A yield point raises only between `allow` and `shield`. A commit, whose outcome must be definite, and the start and
@@ -13,9 +13,9 @@ from math import inf
 from time import perf_counter
 from typing import Any, ClassVar, Final, TypeVar
 
-from exdbsql.schema.base.preemption import add_check, blocking, remove_check, unpatched
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import QUERY_CANCELED
+from exdbsql.schema.threads.preemption import add_check, blocking, remove_check, unpatched
 
 T = TypeVar("T")
 

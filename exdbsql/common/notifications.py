@@ -6,8 +6,8 @@ from itertools import count
 from typing import Final, NamedTuple
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.threads.locks import new_lock
 
 QUEUE_SIZE: Final = 16 * 1024 * 1024
 """The limit of a listener's queue, and of the notifications of a transaction, as counted by `size_of`."""

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
 

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from time import monotonic, sleep
 from typing import Final
 
-from exdbsql.schema.base.supervisor import PROCESS, Supervisor, Task
+from exdbsql.schema.threads.supervisor import PROCESS, Supervisor, Task
 
 RETRY_S: Final = 60.0
 START_S: Final = 10.0

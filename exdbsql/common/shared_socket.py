@@ -18,8 +18,8 @@ from typing import Final
 
 from exdbsql.common.address import SharedName
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.local_paths import local_path
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files.local_paths import local_path
 
 FOLDER_VARIABLE: Final = "EXDBSQL_SHARED_DIR"
 BACKLOG: Final = 1024

@@ -11,7 +11,7 @@ from queue import Empty, SimpleQueue
 from time import monotonic
 from typing import Final
 
-from exdbsql.schema.base.supervisor import PROCESS, Supervisor
+from exdbsql.schema.threads.supervisor import PROCESS, Supervisor
 
 Work = Callable[[], object]
 

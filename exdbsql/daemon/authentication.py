@@ -10,9 +10,9 @@ from exdbsql.auth.tls import ServerCertificate
 from exdbsql.common.address import parse_address
 from exdbsql.daemon.config import NodeConfig
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.encodings import decode_file
-from exdbsql.schema.base.passwords import make_verifier, parse_verifier
+from exdbsql.schema.credentials.passwords import make_verifier, parse_verifier
 from exdbsql.schema.errors import InterfaceError
+from exdbsql.schema.files.encodings import decode_file
 
 log = logging.getLogger("exdbsql.auth")
 

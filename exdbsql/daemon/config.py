@@ -45,9 +45,9 @@ from exdbsql.daemon.environment import apply_overrides
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.query.filters.constants import with_parameters
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.encodings import decode_file
-from exdbsql.schema.base.local_paths import local_path, refuse_url
 from exdbsql.schema.errors import Error, InterfaceError, InvalidParameterError
+from exdbsql.schema.files.encodings import decode_file
+from exdbsql.schema.files.local_paths import local_path, refuse_url
 from exdbsql.schema.model.table import StorageOption
 from exdbsql.schema.syntax.parse import parse_expression
 

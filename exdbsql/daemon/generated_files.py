@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.disk_sync import sync_file
 from exdbsql.schema.errors import InterfaceError
+from exdbsql.schema.files.disk_sync import sync_file
 
 _SECRET_SUFFIXES: Final = (".key", ".secret", ".password")
 

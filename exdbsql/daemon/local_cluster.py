@@ -21,8 +21,8 @@ from exdbsql.client.remote_session import connect_remote
 from exdbsql.daemon.initialize import InitPlan, write_cluster
 from exdbsql.daemon.ports import reserve_ports
 from exdbsql.dbapi.connection import Connection
-from exdbsql.schema.base.local_paths import local_path
 from exdbsql.schema.errors import Error
+from exdbsql.schema.files.local_paths import local_path
 
 START_TIMEOUT_S: Final = 60.0
 STOP_TIMEOUT_S: Final = 20.0

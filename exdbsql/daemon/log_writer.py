@@ -14,7 +14,7 @@ from queue import SimpleQueue
 from typing import Final, Self, TextIO
 
 from exdbsql.engine.durability import progress
-from exdbsql.schema.base.supervisor import PROCESS
+from exdbsql.schema.threads.supervisor import PROCESS
 
 LAST_WORDS_S: Final = 1.0
 """How long the end of the process waits for what was said last."""

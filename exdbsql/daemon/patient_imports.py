@@ -5,7 +5,7 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
-from exdbsql.schema.base.shortages import awaiting_descriptors
+from exdbsql.schema.files.shortages import awaiting_descriptors
 
 
 class _Waiter:

@@ -37,9 +37,9 @@ from exdbsql.database.exchange_schedule import ExchangeSchedule
 from exdbsql.database.startup_schema import load_startup_schema
 from exdbsql.engine.disk.ticker import Ticker
 from exdbsql.engine.log.unapplied import describe
-from exdbsql.schema.base.allocator import use_one_arena
-from exdbsql.schema.base.collector import short_collections
 from exdbsql.schema.errors import Error
+from exdbsql.schema.memory.allocator import use_one_arena
+from exdbsql.schema.memory.collector import short_collections
 from exdbsql.server.service import SqlService
 from exdbsql.session.limits.memory_budget import MemoryBudget, row_limit
 

@@ -8,8 +8,8 @@ from typing import Final
 
 from exdbsql.daemon.config import check_config, read_config
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.encodings import decode_file
 from exdbsql.schema.errors import InterfaceError
+from exdbsql.schema.files.encodings import decode_file
 
 SAMPLE_SCHEMA: Final = """\
 -- The start-up schema. It must be the same on all nodes. Make later changes with DDL on the hub.

@@ -31,11 +31,11 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.replication.rehearsals import rehearse_commit
 from exdbsql.replication.system_keeper import SystemKeeper
-from exdbsql.schema.base.locks import new_reentrant_lock
 from exdbsql.schema.errors import CommitOutcomeUnknownError, IntegrityError, InterfaceError, NoQuorumError
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import SearchPath
+from exdbsql.schema.threads.locks import new_reentrant_lock
 from exdbsql.session.databases import CLOSE_WAIT_S
 from exdbsql.session.limits.watchdog import Watchdog
 from exdbsql.session.locking.lock_manager import LockManager

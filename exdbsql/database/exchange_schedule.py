@@ -21,11 +21,11 @@ from exdbsql.database.node_schedule import Nodes, NodeSchedule
 from exdbsql.engine.query.filters.constants import with_parameters
 from exdbsql.monitoring.status_types import ExchangeStatus
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import ClusterError, ConflictError, Error, InternalError, ProgrammingError
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.syntax.parse import parse_expression
+from exdbsql.schema.threads.locks import new_lock
 from exdbsql.session.session import Session
 
 log = logging.getLogger("exdbsql.exchange")

@@ -15,7 +15,7 @@ from weakref import WeakKeyDictionary, ref
 
 from exdbsql.engine.mvcc.base.disposal import Disposal, Footprint
 from exdbsql.engine.txn.state import EngineState
-from exdbsql.schema.base.collector import collect_all
+from exdbsql.schema.memory.collector import collect_all
 
 WORTH_BYTES: Final = 4 * 2**20
 """Less is left to the next statement and the collector's own runs, unless the disk is full."""

@@ -4,9 +4,9 @@ import re
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.statements import Splitter, StatementText
-from exdbsql.schema.base.tokens import TokenKind, scan, unfinished_error
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.lexer.statements import Splitter, StatementText
+from exdbsql.schema.lexer.tokens import TokenKind, scan, unfinished_error
 
 _END_OF_DATA: Final = re.compile(r"^\\\.[ \t]*\r?$", re.MULTILINE)
 

@@ -26,16 +26,16 @@ from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.query.definitions.date_literals import may_have_styled_dates, with_iso_dates
 from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.overrides import Overrides, overriding
-from exdbsql.schema.base.passwords import redact
-from exdbsql.schema.base.startup import running_startup_schema
-from exdbsql.schema.base.statements import StatementText, first_keywords, split_statements
+from exdbsql.schema.credentials.passwords import redact
 from exdbsql.schema.ddl.files import definitions_in, schema_text
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.statements import StatementText, first_keywords, split_statements
 from exdbsql.schema.model.access import INITIAL_ACCESS
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.system_tables import LARGE_OBJECTS
+from exdbsql.schema.versioning.overrides import Overrides, overriding
+from exdbsql.schema.versioning.startup import running_startup_schema
 from exdbsql.session.session import Session
 
 log = logging.getLogger("exdbsql")

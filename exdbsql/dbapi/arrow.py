@@ -8,8 +8,8 @@ from typing import Any, Final
 
 from exdbsql.common.result import ColumnInfo, Row
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.errors import DataError, InterfaceError, NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.text_types import value_to_text

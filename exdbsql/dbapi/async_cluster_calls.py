@@ -17,7 +17,7 @@ from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
 from exdbsql.common.interface import Where
 from exdbsql.dbapi.connection import Connection
-from exdbsql.schema.base.supervisor import PROCESS
+from exdbsql.schema.threads.supervisor import PROCESS
 
 if TYPE_CHECKING:
     from exdbsql.session.session import Session

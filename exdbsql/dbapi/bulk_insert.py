@@ -5,8 +5,8 @@ from typing import TYPE_CHECKING, Any
 
 from exdbsql.dbapi.arrow import to_rows
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.identifiers import fold, quote_names
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import fold, quote_names
 
 if TYPE_CHECKING:
     from exdbsql.dbapi.connection import Connection

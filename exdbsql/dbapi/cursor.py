@@ -14,8 +14,8 @@ from exdbsql.common.result import Answer, Parameters, Row
 from exdbsql.common.statement_arguments import check_text
 from exdbsql.dbapi.copy_stream import Copy
 from exdbsql.dbapi.typed_results import loaded
-from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.errors import InterfaceError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.sqlstate import SYNTAX_ERROR
 from exdbsql.schema.values.adaptation import adapt
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from exdbsql.schema.base.identifiers import fold
+from exdbsql.schema.lexer.identifiers import fold
 
 
 def declared_indexes(schema: Any) -> dict[str, range]:

@@ -19,7 +19,6 @@ from typing import Protocol, TypeVar
 
 from exdbsql.cluster.threads import fibers
 from exdbsql.common.interface import DISCONNECTED
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema.errors import (
     ClusterStoppedError,
     CommitOutcomeUnknownError,
@@ -29,6 +28,7 @@ from exdbsql.schema.errors import (
     OperationalError,
     ProgrammingError,
 )
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema.sqlstate import ACTIVE_SQL_TRANSACTION, SERIALIZATION_FAILURE
 
 T = TypeVar("T")

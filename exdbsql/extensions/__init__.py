@@ -3,7 +3,7 @@
 ================ ==================== ===================================================
 Module           Attribute            Registered in
 ================ ==================== ===================================================
-``__init__``     `MANIFEST`           :mod:`exdbsql.schema.base.manifests`
+``__init__``     `MANIFEST`           :mod:`exdbsql.schema.extensions.manifests`
 ``types``        `TYPES`              :mod:`exdbsql.schema.types.registry`
 ``functions``    `MODULE`             :mod:`exdbsql.engine.query.functions.registry`
 ``indexing``     `OPERATOR_CLASSES`   :mod:`exdbsql.engine.mvcc.indexing.operator_classes`

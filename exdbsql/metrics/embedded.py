@@ -9,8 +9,8 @@ from exdbsql.auth.tls import ServerCertificate
 from exdbsql.common.address import DEFAULT_HTTP_ADDRESS, check_host_name, parse_address
 from exdbsql.database.database import Database
 from exdbsql.metrics.service import HttpService
-from exdbsql.schema.base.local_paths import refuse_url
 from exdbsql.schema.errors import InvalidParameterError
+from exdbsql.schema.files.local_paths import refuse_url
 from exdbsql.server.shared_database import SharedDatabase
 
 

@@ -3,9 +3,9 @@
 from hashlib import blake2b
 from typing import Final
 
-from exdbsql.schema.base.passwords import redact
-from exdbsql.schema.base.statements import first_word
-from exdbsql.schema.base.tokens import Token, TokenKind, scan
+from exdbsql.schema.credentials.passwords import redact
+from exdbsql.schema.lexer.statements import first_word
+from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
 
 HIDDEN: Final = "<insufficient privilege>"
 MAX_LENGTH: Final = 8192

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from exdbsql.engine.mvcc.base.atomic import copy_of
 from exdbsql.monitoring.query_text import normalize
-from exdbsql.schema.base.locks import new_reentrant_lock
+from exdbsql.schema.threads.locks import new_reentrant_lock
 
 MAX_SHAPES: Final = 5000
 MAX_TEXT_BYTES: Final = 8 * 2**20

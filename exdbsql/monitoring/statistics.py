@@ -9,7 +9,7 @@ from typing import Final
 
 from exdbsql.monitoring.statements import StatementStatistics
 from exdbsql.monitoring.status_types import Counters, ExchangeStatus, SlowStatement
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 log = logging.getLogger("exdbsql.statements")
 

@@ -33,9 +33,9 @@ from exdbsql.monitoring.status_types import (
     TaskStatus,
 )
 from exdbsql.replication.storage_health import storage_state
-from exdbsql.schema.base.stored_names import split_name
-from exdbsql.schema.base.supervisor import PROCESS
+from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.access import SUPERUSER, Access, ObjectKey
+from exdbsql.schema.threads.supervisor import PROCESS
 
 if TYPE_CHECKING:
     from exdbsql.cluster.host.node import ClusterNode

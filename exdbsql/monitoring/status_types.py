@@ -1,7 +1,7 @@
 """The status of a database as plain data. `dataclasses.asdict` gives valid JSON. Times are seconds since the epoch."""
 
 from exdbsql.backup.information import ScheduleStatus
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 
 @lazy_dataclass(frozen=True)

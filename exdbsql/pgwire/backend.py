@@ -6,9 +6,9 @@ from typing import Final
 
 from exdbsql.common.binary_values import INT32
 from exdbsql.common.notifications import Notification
-from exdbsql.schema.base.notices import Notice
-from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema.lexer.stored_names import bare_name, split_name
+from exdbsql.schema.notices import Notice
 
 AUTHENTICATED, SASL, SASL_CONTINUE, SASL_FINAL = 0, 10, 11, 12
 

@@ -10,8 +10,8 @@ from exdbsql.pgwire import backend, frontend
 from exdbsql.pgwire.output import Output, remember
 from exdbsql.pgwire.statements import ParsedStatement
 from exdbsql.scheduling.executors import Executor
-from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.sqlstate import UNDEFINED_FUNCTION
 
 _ROW_HEADER_BYTES: Final = 7

@@ -7,8 +7,8 @@ from exdbsql.commands.utility import NO_TRANSACTION
 from exdbsql.pgwire.statements import Statement
 from exdbsql.scheduling.executors import WAITS_FOR_NODES
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.session.session import Session
 
 ENDS_TRANSACTION: Final = frozenset({"COMMIT", "END", "ROLLBACK", "ABORT"})

@@ -7,7 +7,7 @@ from exdbsql.common.result import Shape
 from exdbsql.pgwire import backend
 from exdbsql.pgwire.results import RowFormat
 from exdbsql.pgwire.settings import reported
-from exdbsql.schema.base.encodings import python_encoding
+from exdbsql.schema.files.encodings import python_encoding
 from exdbsql.schema.values.object_names import with_names
 from exdbsql.session.session import Session
 

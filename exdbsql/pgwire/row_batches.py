@@ -11,7 +11,7 @@ from uuid import UUID
 from exdbsql.common.binary_values import INT16, INT32, NULL
 from exdbsql.common.result import Row
 from exdbsql.engine.mvcc.base.generated_code import define
-from exdbsql.schema.base.caches import text_cache
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.types.sql_types import SqlType
 
 Writer = Callable[[bytearray, Sequence[Row], int, int, int], int]

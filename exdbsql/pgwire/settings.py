@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.common.startup_options import parse_options
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 
 if TYPE_CHECKING:
     from exdbsql.session.session import Session

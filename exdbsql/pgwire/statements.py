@@ -26,13 +26,13 @@ from exdbsql.common.result import Shape
 from exdbsql.pgwire.backend import ResultTypeChanged
 from exdbsql.pgwire.frontend import binary_flags, bind_layout
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.lock_modes import TableLocks
-from exdbsql.schema.base.statements import first_keywords, first_word, split_statements
-from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.ddl.parser import is_ddl
 from exdbsql.schema.errors import Error, ProgrammingError, ProtocolError
+from exdbsql.schema.isolation.lock_modes import TableLocks
+from exdbsql.schema.lexer.statements import first_keywords, first_word, split_statements
+from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.model.row_types import row_type
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import CHAR, REAL, TEXT, SqlType, array_of

@@ -37,8 +37,8 @@ from typing import Any, Final
 from exdbsql.common.result import ColumnInfo, Shape
 from exdbsql.schema import errors
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.errors import Error, OperationalError, ProtocolError
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.types import codec
 
 MAGIC: Final = "exdbsql"

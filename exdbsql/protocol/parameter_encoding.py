@@ -6,9 +6,9 @@ from typing import Any, Final
 
 from exdbsql.protocol.messages import COMMITTING, NAMED
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.statements import first_word
-from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.errors import InternalError, ProgrammingError
+from exdbsql.schema.lexer.statements import first_word
+from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.types import codec
 
 _WORDS_BEFORE_TABLE: Final = {"INSERT": 2, "UPDATE": 1, "DELETE": 2, "MERGE": 2, "WITH": 1}

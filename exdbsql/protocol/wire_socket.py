@@ -22,8 +22,8 @@ from exdbsql.common.shared_socket import connect_as
 from exdbsql.protocol import messages
 from exdbsql.protocol.messages import COMPACT, LENGTH
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.types import codec
 
 CHUNK: Final = 120 * 1024

@@ -26,7 +26,7 @@ from exdbsql.replication.lost_rows import (
     node_local_stores,
     rewrite_damaged,
 )
-from exdbsql.schema.base.stored_names import without_prefixes
+from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.sqlstate import DATA_CORRUPTED

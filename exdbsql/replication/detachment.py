@@ -35,11 +35,11 @@ from exdbsql.replication.discarded_rows import report_doubtful, write_script
 from exdbsql.replication.local_changes import LocalChange, StreamedChanges, list_of, script_of
 from exdbsql.replication.unshipped_rows import Receivers, save_unshipped
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.knowledge import Knowledge, merged
-from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.distribution.knowledge import Knowledge, merged
 from exdbsql.schema.errors import ClusterError, DdlNotSupportedError, OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.threads.locks import new_lock
 
 _ORIGINALS_AT_ONCE: Final = 32
 """A small write, such as a deletion, may replace a wide row."""

@@ -11,11 +11,11 @@ from exdbsql.cluster.state_machine import Vector
 from exdbsql.cluster.threads import fibers
 from exdbsql.engine.replication.distributed import Exchange, Shipped
 from exdbsql.engine.replication.eviction import Counts, Receipts
-from exdbsql.schema.base.preemption import blocking
-from exdbsql.schema.base.shipment import Condition, TableShipment
-from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.distribution.shipment import Condition, TableShipment
 from exdbsql.schema.errors import ClusterError, OperationalError
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
+from exdbsql.schema.threads.preemption import blocking
+from exdbsql.schema.threads.steps import Steps
 
 T = TypeVar("T")
 

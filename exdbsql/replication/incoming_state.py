@@ -14,7 +14,7 @@ from exdbsql.engine.mvcc.base.empty_stack import with_room
 from exdbsql.engine.replication.snapshot_import import SnapshotImport, is_head
 from exdbsql.replication.large_rows import Joiner
 from exdbsql.replication.stages import Stages
-from exdbsql.schema.base.decimal_context import in_own_context
+from exdbsql.schema.threads.decimal_context import in_own_context
 
 
 class IncomingState:

@@ -15,9 +15,9 @@ from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.ddl_parts import chunks_of
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
-from exdbsql.schema.base.size_limits import byte_length
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.memory.size_limits import byte_length
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.codec import pack
 
 ROW_LIMIT: Final = 256 << 20

@@ -14,8 +14,8 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.constraints import key_text
 from exdbsql.replication.replay_guards import without_side_effects
 from exdbsql.replication.replay_order import Change, replay_order
-from exdbsql.schema.base.identifiers import quote_name, quote_names, quote_stored, quote_text
-from exdbsql.schema.base.stored_names import split_name, stored_name
+from exdbsql.schema.lexer.identifiers import quote_name, quote_names, quote_stored, quote_text
+from exdbsql.schema.lexer.stored_names import split_name, stored_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.types.sql_types import SqlType

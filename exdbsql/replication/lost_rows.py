@@ -12,9 +12,9 @@ from exdbsql.engine.mvcc.damaged_stores import ReadableCopy, uses_damaged_file
 from exdbsql.engine.mvcc.dots.version_vectors import origin_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.received_tables import replace_rows
-from exdbsql.schema.base.dot_set import DotSet
-from exdbsql.schema.base.knowledge import MAX_RANGES, Knowledge
-from exdbsql.schema.base.stored_names import without_prefixes
+from exdbsql.schema.distribution.dot_set import DotSet
+from exdbsql.schema.distribution.knowledge import MAX_RANGES, Knowledge
+from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.model.table import REPLICATED
 
 

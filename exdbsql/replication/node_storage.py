@@ -50,8 +50,8 @@ from exdbsql.replication.node_records import (
     save_record,
 )
 from exdbsql.replication.node_recovery import Joined, NodeRecovery
-from exdbsql.schema.base.shortages import SHORTAGES
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files.shortages import SHORTAGES
 from exdbsql.schema.model.conflict_policy import NEWEST_WINS
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_to_wire
 from exdbsql.schema.sqlstate import IO_ERROR, OBJECT_NOT_IN_PREREQUISITE_STATE

@@ -33,9 +33,9 @@ from exdbsql.engine.txn.write_set import WriteSet, write_set_of
 from exdbsql.replication import early_data
 from exdbsql.replication.peer_builds import POLL_S, Announcement, AppliedLog
 from exdbsql.replication.staged_rows import without_spilled_rows
-from exdbsql.schema.base.preemption import blocking, give_way
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
 from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.threads.preemption import blocking, give_way
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
 ENTRY_BYTES: Final = 16 << 10

@@ -7,8 +7,8 @@ also skips the checks of foreign keys, so the script checks them before it commi
 from collections.abc import Iterable, Iterator, Sequence
 
 from exdbsql.replication.replay_order import Change
-from exdbsql.schema.base.identifiers import quote_name, quote_stored, quote_text
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.lexer.identifiers import quote_name, quote_stored, quote_text
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import ONLY_CHECKS, ForeignKey, Table
 

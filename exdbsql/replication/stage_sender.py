@@ -13,8 +13,8 @@ from exdbsql.replication.large_rows import ROW_PIECES, check_rows, in_pieces
 from exdbsql.replication.staged_rows import PART_BYTES, OutgoingRows
 from exdbsql.replication.stages import DISCARD, JOIN, PART, discarded_conflict, staging_command
 from exdbsql.replication.state_machine import ReplicatedStateMachine
-from exdbsql.schema.base.preemption import blocking, give_way
 from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, NoQuorumError
+from exdbsql.schema.threads.preemption import blocking, give_way
 
 ENTRY_BYTES: Final = 4 << 20
 """A longer command travels in parts."""

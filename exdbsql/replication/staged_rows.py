@@ -32,11 +32,11 @@ from exdbsql.engine.txn.write_set import Staged, TableWrites, WriteSet
 from exdbsql.replication.large_rows import Joiner
 from exdbsql.replication.peer_builds import POLL_S
 from exdbsql.replication.stages import Stage, discarded_conflict
-from exdbsql.schema.base.locks import new_lock
-from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.threads.locks import new_lock
+from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.types.codec import pack, unpack
 
 PART_BYTES: Final = 256 << 10

@@ -13,9 +13,9 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.system import commands, update_counts
 from exdbsql.engine.txn.system.transaction_ids import Assignment, current_ids, lost_id
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.supervisor import Task
 from exdbsql.schema.errors import ClusterError, Error
 from exdbsql.schema.model.system_tables import ASSIGNED_IDS, UPDATE_COUNTS
+from exdbsql.schema.threads.supervisor import Task
 from exdbsql.schema.types.codec import pack
 
 if TYPE_CHECKING:

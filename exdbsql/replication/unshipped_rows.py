@@ -21,9 +21,9 @@ from exdbsql.engine.replication.pieces import read_slices
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.replication.discarded_rows import timestamp, write_durably
 from exdbsql.replication.local_changes import LocalChange, StreamedChanges, script_of
-from exdbsql.schema.base.dot_set import DotSet
-from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.stored_names import split_name, without_prefixes
+from exdbsql.schema.distribution.dot_set import DotSet
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.lexer.stored_names import split_name, without_prefixes
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import IO_ERROR
 

@@ -21,9 +21,9 @@ from exdbsql.replication import commit_ids
 from exdbsql.scheduling.loop_budget import LoopBudget
 from exdbsql.scheduling.time_slices import Task, TimeSlicer
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.statements import first_keywords, first_word
-from exdbsql.schema.base.supervisor import Supervisor
 from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.schema.lexer.statements import first_keywords, first_word
+from exdbsql.schema.threads.supervisor import Supervisor
 from exdbsql.session.session import Session
 
 T = TypeVar("T")

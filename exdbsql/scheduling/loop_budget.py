@@ -2,7 +2,7 @@
 
 1. A query starts in the loop if its plan last took less than `QUICK_S`. All sessions share that history.
 2. A watcher thread asks a query that has run for `QUICK_S` to stop. Its next yield point
-   (:mod:`exdbsql.schema.base.preemption`) raises `Overrun`, and the query starts again in the pool.
+   (:mod:`exdbsql.schema.threads.preemption`) raises `Overrun`, and the query starts again in the pool.
 3. A plan that has been slow needs up to `PROBATION_RUNS` quick runs in the pool before it returns to the loop.
 4. A plan is measured in the pool again when its tables have doubled in size.
 
@@ -18,7 +18,7 @@ from greenlet import getcurrent, greenlet
 
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.common.result import Answer, Parameters
-from exdbsql.schema.base.preemption import preempted
+from exdbsql.schema.threads.preemption import preempted
 from exdbsql.session.forecast import Overrun
 
 QUICK_S: Final = 0.002

@@ -4,7 +4,7 @@ A thread needs the GIL again after each system call, and then waits for every th
 threads would delay a login or a heartbeat by seconds. The rules:
 
 1. Every `SLICE_S`, two statements are chosen: the one that has computed least, and that of the connection that has
-   computed least. The others pause at their next yield point (:mod:`exdbsql.schema.base.preemption`).
+   computed least. The others pause at their next yield point (:mod:`exdbsql.schema.threads.preemption`).
 2. Every `AGING_PERIOD` slices, the statement that has waited longest runs too, so none starves.
 3. A statement that waits, commits or has been cancelled is never paused.
 4. A statement can be far from a yield point. While several are, a chosen one waits `PATIENCE_S` for each of them.
@@ -28,8 +28,8 @@ from typing import Final, TypeVar
 
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.common.workers import Workers
-from exdbsql.schema.base.locks import new_lock
-from exdbsql.schema.base.preemption import current, preempted
+from exdbsql.schema.threads.locks import new_lock
+from exdbsql.schema.threads.preemption import current, preempted
 
 Result = TypeVar("Result")
 

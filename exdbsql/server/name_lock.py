@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final, Self
 
 from exdbsql.common.forking import close_in_children
-from exdbsql.schema.base.file_offsets import write_at
+from exdbsql.schema.files.file_offsets import write_at
 
 if sys.platform != "win32":
     import fcntl

@@ -35,8 +35,8 @@ from exdbsql.protocol import messages
 from exdbsql.scheduling.executors import Pools
 from exdbsql.scheduling.scheduler import Scheduler
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.schema.threads.locks import new_lock
 from exdbsql.server.login import Login
 from exdbsql.session.session import Session
 

@@ -10,8 +10,8 @@ from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.rebase import follow
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, stored_name, temporary_name
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, stored_name, temporary_name
 from exdbsql.schema.model.access import INITIAL_ACCESS, SUPERUSER, Access, ObjectKey, denied
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.row_security import may_see_reported_rows

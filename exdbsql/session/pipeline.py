@@ -23,10 +23,10 @@ from exdbsql.common.result import Answer, Parameters
 from exdbsql.engine.query.runtime.spilling.row_file import RowFile
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.decimal_context import NumericContext
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED
-from exdbsql.schema.base.lock_modes import TableLocks
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, InterfaceError
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
+from exdbsql.schema.isolation.lock_modes import TableLocks
+from exdbsql.schema.threads.decimal_context import NumericContext
 from exdbsql.session.forecast import Overrun
 from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.locking.coordination import SessionCoordination

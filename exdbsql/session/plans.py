@@ -22,15 +22,15 @@ from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.engine.txn.catalogs import SessionCatalog
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.identifiers import long_names
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED, SERIALIZABLE
-from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, TableLocks
-from exdbsql.schema.base.notices import Notice
-from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, NoQuorumError, ProgrammingError
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, SERIALIZABLE
+from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, TableLocks
+from exdbsql.schema.lexer.identifiers import long_names, split_identifiers
+from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.model.access import ObjectKey, denied
-from exdbsql.schema.model.search_path import Names, SearchPath, split_identifiers
+from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.model.table import REPLICATED, Table
+from exdbsql.schema.notices import Notice
 from exdbsql.session.authorization import Authorization, redact_values
 from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.owner import SessionOwner

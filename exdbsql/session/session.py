@@ -27,12 +27,12 @@ from exdbsql.common.result import Parameters, Result, result_of
 from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.errors import Error, InterfaceError, ProgrammingError
 from exdbsql.schema.model.access import denied
 from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import Names, SearchPath
+from exdbsql.schema.notices import Notice
 from exdbsql.schema.values.date_style import DateStyle
 from exdbsql.schema.values.date_style import current as current_date_style
 from exdbsql.schema.values.object_names import Resolver

@@ -10,8 +10,8 @@ from functools import cache, cached_property
 from pkgutil import get_data
 from typing import Final, Literal, NamedTuple
 
-from exdbsql.schema.base.stored_names import SEPARATOR, SYSTEM_SCHEMAS, split_name
 from exdbsql.schema.catalogs.column_types import column_type
+from exdbsql.schema.lexer.stored_names import SEPARATOR, SYSTEM_SCHEMAS, split_name
 from exdbsql.schema.types.sql_types import SqlType
 
 _FILES: Final = {"pg_catalog": ("tables", "views", "statistics"), "information_schema": ("information_schema",)}

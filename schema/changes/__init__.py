@@ -1,4 +1,1 @@
-"""The effect of each DDL statement on a dictionary.
-
-Within `schema`, it may import `sqlstate`, `errors`, `base`, `values`, `types`, `model`.
-"""
+"""The effect of each DDL statement on a dictionary."""

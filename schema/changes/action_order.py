@@ -6,13 +6,13 @@ meets new values, and none that is added meets old ones. A statement that is val
 
 from collections.abc import Callable, Collection, Sequence
 
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model.ddl_statements import AlterTable
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import IndexDef, UniqueKey
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.versioning.overrides import overridable
 
 
 @overridable

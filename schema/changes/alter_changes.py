@@ -7,13 +7,9 @@ be changed.
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes import alter_constraints, alter_identity, alter_renames
 from exdbsql.schema.changes.action_order import in_steps, in_valid_order
@@ -37,6 +33,8 @@ from exdbsql.schema.changes.view_dependencies import (
     without_views_using,
 )
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import did_you_mean
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.ddl_actions import (
     AddColumn,
@@ -62,6 +60,7 @@ from exdbsql.schema.model.ddl_actions import (
     ValidateConstraint,
 )
 from exdbsql.schema.model.ddl_statements import AlterTable
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import (
     check_expression,
     default_expression,
@@ -71,12 +70,11 @@ from exdbsql.schema.model.expressions import (
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.table import Check, Column, IndexDef, Table, UniqueKey
 from exdbsql.schema.model.table_rules import complete_table, require_new_constraint, require_single_primary_key
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.versioning.overrides import overridable
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
-
-def alter_table(dictionary: "Dictionary", stmt: AlterTable) -> "Dictionary":
+def alter_table(dictionary: Dictionary, stmt: AlterTable) -> Dictionary:
     """The dictionary after all actions; its version is one higher, or the same where nothing changed."""
     if stmt.name not in dictionary.tables:
         refuse_system_relation(stmt.name, "altering")
@@ -87,19 +85,19 @@ def alter_table(dictionary: "Dictionary", stmt: AlterTable) -> "Dictionary":
     return _with_actions(dictionary, ordered(dictionary, stmt))
 
 
-def ordered(dictionary: "Dictionary", stmt: AlterTable) -> AlterTable:
+def ordered(dictionary: Dictionary, stmt: AlterTable) -> AlterTable:
     """The statement with its actions in the order in which they run."""
     return in_valid_order(stmt, partial(_with_actions, dictionary))
 
 
-def _with_actions(dictionary: "Dictionary", stmt: AlterTable) -> "Dictionary":
+def _with_actions(dictionary: Dictionary, stmt: AlterTable) -> Dictionary:
     made = dictionary
     for step in in_steps(stmt.actions):
         made = _ACTIONS[type(step[0])](made, made.table(stmt.name), *step)
     return made if made is dictionary else replace(made, version=dictionary.version + 1)
 
 
-def with_table(dictionary: "Dictionary", table: Table, **parts: Any) -> "Dictionary":
+def with_table(dictionary: Dictionary, table: Table, **parts: Any) -> Dictionary:
     """The dictionary with the table of that name replaced, its rules checked, unnamed constraints named."""
     old = dictionary.tables[table.name]
     own = {table.name, *(key.name for key in old.unique_keys)}
@@ -109,7 +107,7 @@ def with_table(dictionary: "Dictionary", table: Table, **parts: Any) -> "Diction
     return dictionary.changed(tables=dictionary.tables.set(table.name, table), **parts)
 
 
-def _add_column(dictionary: "Dictionary", table: Table, action: AddColumn) -> "Dictionary":
+def _add_column(dictionary: Dictionary, table: Table, action: AddColumn) -> Dictionary:
     column = action.column
     if table.has_column(column.name):
         if action.if_not_exists:
@@ -136,7 +134,7 @@ def _add_column(dictionary: "Dictionary", table: Table, action: AddColumn) -> "D
     return changed
 
 
-def _add_constraint(dictionary: "Dictionary", table: Table, action: AddConstraint) -> "Dictionary":
+def _add_constraint(dictionary: Dictionary, table: Table, action: AddConstraint) -> Dictionary:
     constraint = action.constraint
     for name in action.include:
         column_of(table, name)
@@ -157,26 +155,26 @@ def _add_constraint(dictionary: "Dictionary", table: Table, action: AddConstrain
     return with_table(dictionary, replace(table, foreign_keys=(*table.foreign_keys, constraint)))
 
 
-def _use_index(dictionary: "Dictionary", table: Table, action: UseIndex) -> "Dictionary":
+def _use_index(dictionary: Dictionary, table: Table, action: UseIndex) -> Dictionary:
     added = alter_constraints.key_of_index(dictionary, table, action)
     others = dictionary.indexes.without((action.index,))
     made = _add_constraint(dictionary.changed(indexes=others), table, added)
     return alter_constraints.after_replacing(dictionary, made, dictionary.indexes[action.index], added.constraint.name)
 
 
-def _alter_constraint(dictionary: "Dictionary", table: Table, action: AlterConstraint) -> "Dictionary":
+def _alter_constraint(dictionary: Dictionary, table: Table, action: AlterConstraint) -> Dictionary:
     _require_constraint(dictionary, table, action.name)
     made = alter_constraints.with_timing(table, action)
     return dictionary if made == table else with_table(dictionary, made)
 
 
 @overridable
-def without_sequence_defaults(dictionary: "Dictionary", sequences: list[str], *, cascade: bool) -> "Dictionary":
+def without_sequence_defaults(dictionary: Dictionary, sequences: list[str], *, cascade: bool) -> Dictionary:
     """The dictionary without the defaults that use these sequences. Without `cascade`, raises 2BP01."""
     return dictionary.changed(tables=release_sequences(dictionary, sequences, cascade=cascade))
 
 
-def _drop_column(dictionary: "Dictionary", table: Table, action: DropColumn) -> "Dictionary":
+def _drop_column(dictionary: Dictionary, table: Table, action: DropColumn) -> Dictionary:
     name = action.name
     if action.if_exists and not table.has_column(name):
         return dictionary
@@ -221,14 +219,14 @@ def _drop_column(dictionary: "Dictionary", table: Table, action: DropColumn) -> 
     return with_adapted_views(dictionary, changed, RelationChange(table.name, table.name))
 
 
-def _require_constraint(dictionary: "Dictionary", table: Table, name: str) -> None:
+def _require_constraint(dictionary: Dictionary, table: Table, name: str) -> None:
     if name not in table.constraint_names and name not in dictionary.exclusions_of(table.name):
         message = f'constraint "{name}" of relation "{table.name}" does not exist'
         hint = did_you_mean(name, table.constraint_names)
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT, hint=hint)
 
 
-def _validate_constraint(dictionary: "Dictionary", table: Table, action: ValidateConstraint) -> "Dictionary":
+def _validate_constraint(dictionary: Dictionary, table: Table, action: ValidateConstraint) -> Dictionary:
     name, valid = action.name, action.is_valid
     _require_constraint(dictionary, table, name)
     if name not in table.constraint_names or any(key.name == name for key in table.unique_keys):
@@ -242,7 +240,7 @@ def _validate_constraint(dictionary: "Dictionary", table: Table, action: Validat
     return dictionary if made == table else with_table(dictionary, made)
 
 
-def _set_storage(dictionary: "Dictionary", table: Table, action: StorageSetting) -> "Dictionary":
+def _set_storage(dictionary: Dictionary, table: Table, action: StorageSetting) -> Dictionary:
     if action.column is not None:
         column_of(table, action.column)
     indexes = [key.name for key in table.unique_keys] + [index.name for index in dictionary.indexes_of(table.name)]
@@ -255,7 +253,7 @@ def _set_storage(dictionary: "Dictionary", table: Table, action: StorageSetting)
     return dictionary if made == table else with_table(dictionary, made)
 
 
-def _drop_constraint(dictionary: "Dictionary", table: Table, action: DropConstraint) -> "Dictionary":
+def _drop_constraint(dictionary: Dictionary, table: Table, action: DropConstraint) -> Dictionary:
     if action.name not in table.constraint_names:
         if action.name in dictionary.exclusions_of(table.name):
             return dictionary.changed(indexes=dictionary.indexes.without((action.name,)))
@@ -276,7 +274,7 @@ def _drop_constraint(dictionary: "Dictionary", table: Table, action: DropConstra
     return with_table(dictionary, made)
 
 
-def drop_column(dictionary: "Dictionary", table: str, name: str) -> "Dictionary":
+def drop_column(dictionary: Dictionary, table: str, name: str) -> Dictionary:
     """The dictionary without a column and what depends on it."""
     return _drop_column(dictionary, dictionary.table(table), DropColumn(name, cascade=True))
 
@@ -285,7 +283,7 @@ def _with_column(table: Table, column: Column) -> Table:
     return replace(table, columns=tuple(column if c.name == column.name else c for c in table.columns))
 
 
-def _set_types(dictionary: "Dictionary", table: Table, *actions: SetType) -> "Dictionary":
+def _set_types(dictionary: Dictionary, table: Table, *actions: SetType) -> Dictionary:
     made = table
     for action in actions:
         made = _with_column(made, _retyped_column(dictionary, table, action))
@@ -298,7 +296,7 @@ def _set_types(dictionary: "Dictionary", table: Table, *actions: SetType) -> "Di
     return changed
 
 
-def _retyped_column(dictionary: "Dictionary", table: Table, action: SetType) -> Column:
+def _retyped_column(dictionary: Dictionary, table: Table, action: SetType) -> Column:
     column = column_of(table, action.name)
     if action.only_trims:
         return replace(column, type=action.type)
@@ -319,7 +317,7 @@ def _retyped_column(dictionary: "Dictionary", table: Table, action: SetType) -> 
     return replace(column, type=action.type, domain=action.domain, collation=action.collation)
 
 
-def _set_default(dictionary: "Dictionary", table: Table, action: SetDefault) -> "Dictionary":
+def _set_default(dictionary: Dictionary, table: Table, action: SetDefault) -> Dictionary:
     column = column_of(table, action.name)
     for refused, what in ((column.generated, "a generated column"), (column.identity, "an identity column")):
         if refused is not None:
@@ -331,7 +329,7 @@ def _set_default(dictionary: "Dictionary", table: Table, action: SetDefault) -> 
     return with_table(dictionary, _with_column(table, replace(column, default=default)))
 
 
-def _drop_expression(dictionary: "Dictionary", table: Table, action: DropExpression) -> "Dictionary":
+def _drop_expression(dictionary: Dictionary, table: Table, action: DropExpression) -> Dictionary:
     column = column_of(table, action.name)
     if column.generated is not None:
         return with_table(dictionary, _with_column(table, replace(column, generated=None)))
@@ -341,7 +339,7 @@ def _drop_expression(dictionary: "Dictionary", table: Table, action: DropExpress
     raise ProgrammingError(message, sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE)
 
 
-def _set_not_null(dictionary: "Dictionary", table: Table, action: SetNotNull) -> "Dictionary":
+def _set_not_null(dictionary: Dictionary, table: Table, action: SetNotNull) -> Dictionary:
     column = column_of(table, action.name)
     primary = table.declared_primary_key
     if not action.not_null and primary is not None and action.name in primary.columns:
@@ -355,7 +353,7 @@ def _set_not_null(dictionary: "Dictionary", table: Table, action: SetNotNull) ->
     return with_table(dictionary, _with_column(table, replace(column, not_null=action.not_null)))
 
 
-_ACTIONS: dict[type[AlterAction], Callable[..., "Dictionary"]] = {
+_ACTIONS: dict[type[AlterAction], Callable[..., Dictionary]] = {
     AddColumn: _add_column,
     AddConstraint: _add_constraint,
     UseIndex: _use_index,

@@ -1,20 +1,16 @@
 """Applies ADD CONSTRAINT ... USING INDEX and ALTER CONSTRAINT to a table."""
 
-from typing import TYPE_CHECKING
-
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.model.ddl_actions import AddConstraint, AlterConstraint, UseIndex
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import CommentKey, IndexDef, Table, UniqueKey
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 
-def key_of_index(dictionary: "Dictionary", table: Table, action: UseIndex) -> AddConstraint:
+def key_of_index(dictionary: Dictionary, table: Table, action: UseIndex) -> AddConstraint:
     """The constraint that replaces the index. Raises ProgrammingError 42704, 55000 or 42809."""
     index = _usable_index(dictionary, table, action.index)
     key = UniqueKey(
@@ -28,7 +24,7 @@ def key_of_index(dictionary: "Dictionary", table: Table, action: UseIndex) -> Ad
     return AddConstraint(key, action.primary)
 
 
-def _usable_index(dictionary: "Dictionary", table: Table, name: str) -> IndexDef:
+def _usable_index(dictionary: Dictionary, table: Table, name: str) -> IndexDef:
     index, wrong_state = dictionary.indexes.get(name), sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE
     if name not in dictionary.relation_names():
         message, hint = f'index "{name}" does not exist', did_you_mean(name, dictionary.indexes)
@@ -53,7 +49,7 @@ def _usable_index(dictionary: "Dictionary", table: Table, name: str) -> IndexDef
     return index
 
 
-def after_replacing(before: "Dictionary", made: "Dictionary", index: IndexDef, name: str) -> "Dictionary":
+def after_replacing(before: Dictionary, made: Dictionary, index: IndexDef, name: str) -> Dictionary:
     """`made`, in which the key `name` has replaced an index, with that index's comment. References must still fit."""
     for child, _ in made.referencing(index.table):
         complete_foreign_keys(child, made)

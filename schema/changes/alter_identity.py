@@ -1,23 +1,19 @@
 """Applies ADD, SET and DROP IDENTITY to a dictionary."""
 
-from typing import TYPE_CHECKING
-
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.changes.alter_rules import column_of
 from exdbsql.schema.changes.table_changes import release_sequences, with_own_sequence
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_actions import AddIdentity, DropIdentity, SetIdentity
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.sequences import SequenceOptions, altered_sequence
 from exdbsql.schema.model.table import Identity, Sequence, Table
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.structures.persistent_map import PersistentMap
+from exdbsql.schema.versioning.overrides import overridable
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
-
-def add_identity(dictionary: "Dictionary", table: Table, action: AddIdentity) -> "Dictionary":
+def add_identity(dictionary: Dictionary, table: Table, action: AddIdentity) -> Dictionary:
     """Make the column an identity column with a new sequence. Existing rows keep their values."""
     column = column_of(table, action.name)
     if not column.type.is_integer:
@@ -46,7 +42,7 @@ def add_identity(dictionary: "Dictionary", table: Table, action: AddIdentity) ->
     )
 
 
-def set_identity(dictionary: "Dictionary", table: Table, action: SetIdentity) -> "Dictionary":
+def set_identity(dictionary: Dictionary, table: Table, action: SetIdentity) -> Dictionary:
     """Change the kind of an identity column or the options of its sequence."""
     sequence = altered_sequence(identity_sequence(dictionary, table, action.name), action.options)
     return dictionary.changed(
@@ -56,7 +52,7 @@ def set_identity(dictionary: "Dictionary", table: Table, action: SetIdentity) ->
 
 
 @overridable
-def with_sequence_type(dictionary: "Dictionary", table: Table, name: str) -> "Dictionary":
+def with_sequence_type(dictionary: Dictionary, table: Table, name: str) -> Dictionary:
     """The dictionary in which the sequence of an identity column has the column's new type."""
     column = table.column(name)
     if column.identity is None:
@@ -68,7 +64,7 @@ def with_sequence_type(dictionary: "Dictionary", table: Table, name: str) -> "Di
     return dictionary.changed(sequences=dictionary.sequences.set(typed.name, typed))
 
 
-def drop_identity(dictionary: "Dictionary", table: Table, action: DropIdentity) -> "Dictionary":
+def drop_identity(dictionary: Dictionary, table: Table, action: DropIdentity) -> Dictionary:
     """Make an identity column an ordinary NOT NULL column and drop its sequence."""
     if action.if_exists and column_of(table, action.name).identity is None:
         return dictionary
@@ -80,7 +76,7 @@ def drop_identity(dictionary: "Dictionary", table: Table, action: DropIdentity) 
     )
 
 
-def identity_sequence(dictionary: "Dictionary", table: Table, column: str) -> Sequence:
+def identity_sequence(dictionary: Dictionary, table: Table, column: str) -> Sequence:
     """The sequence of an identity column. Any other column raises ProgrammingError 55000."""
     if column_of(table, column).identity is None:
         raise _wrong_state(table, column, "is not an identity column")
@@ -88,7 +84,7 @@ def identity_sequence(dictionary: "Dictionary", table: Table, column: str) -> Se
 
 
 def _with_identity(
-    dictionary: "Dictionary", table: Table, name: str, identity: Identity | None
+    dictionary: Dictionary, table: Table, name: str, identity: Identity | None
 ) -> PersistentMap[str, Table]:
     columns = tuple(replace(c, identity=identity) if c.name == name else c for c in table.columns)
     return dictionary.tables.set(table.name, replace(table, columns=columns))

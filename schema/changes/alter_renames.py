@@ -1,28 +1,26 @@
 """Renames a table, a column or a constraint, and updates the references to it."""
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import check_name
 from exdbsql.schema.changes.alter_rules import column_of, require_missing_column
 from exdbsql.schema.changes.comment_moves import moved_comments, renamed_comments
 from exdbsql.schema.changes.exclusion_changes import rename_exclusion
 from exdbsql.schema.changes.type_rules import require_no_such_type
 from exdbsql.schema.changes.view_dependencies import RelationChange, with_adapted_views
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import check_name
 from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint, RenameTable
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import with_renamed_column
 from exdbsql.schema.model.partition_tree import partitions_of
 from exdbsql.schema.model.table import CommentKey, IndexDef, Table, UniqueKey
 from exdbsql.schema.model.table_rules import require_new_constraint, require_new_relation
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 
-def rename_table(dictionary: "Dictionary", table: Table, action: RenameTable) -> "Dictionary":
+def rename_table(dictionary: Dictionary, table: Table, action: RenameTable) -> Dictionary:
     """The dictionary with the table called otherwise; its id and its constraints' names stay."""
     old, new = table.name, action.name
     check_name(new)
@@ -50,7 +48,7 @@ def rename_table(dictionary: "Dictionary", table: Table, action: RenameTable) ->
     return with_adapted_views(dictionary, made, RelationChange(old, new))
 
 
-def rename_column(dictionary: "Dictionary", table: Table, action: RenameColumn) -> "Dictionary":
+def rename_column(dictionary: Dictionary, table: Table, action: RenameColumn) -> Dictionary:
     """The dictionary with the column called otherwise, in expressions too."""
     old, new = action.name, action.new_name
     column_of(table, old)
@@ -131,7 +129,7 @@ def _renamed_in_index(index: IndexDef, old: str, new: str) -> IndexDef:
     )
 
 
-def rename_constraint(dictionary: "Dictionary", table: Table, action: RenameConstraint) -> "Dictionary":
+def rename_constraint(dictionary: Dictionary, table: Table, action: RenameConstraint) -> Dictionary:
     """The dictionary with the constraint called otherwise."""
     old, new = action.name, action.new_name
     if old in dictionary.exclusions_of(table.name):

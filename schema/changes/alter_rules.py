@@ -1,18 +1,15 @@
 """Existence and dependency checks that ALTER TABLE runs before it changes a column or a key."""
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.changes.foreign_key_rules import without_foreign_keys
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import did_you_mean
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Column, IndexDef, Table, UniqueKey
 from exdbsql.schema.model.table_rules import has_unique_key, index_expressions
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 
 def column_of(table: Table, name: str) -> Column:
@@ -31,7 +28,7 @@ def require_missing_column(table: Table, name: str) -> None:
         raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_COLUMN)
 
 
-def indexes_using(dictionary: "Dictionary", table: str, column: str) -> set[str]:
+def indexes_using(dictionary: Dictionary, table: str, column: str) -> set[str]:
     """The indexes on the table that need the column: in their keys, expressions or conditions."""
     return {index.name for index in dictionary.indexes_of(table) if column in columns_of_index(index)}
 
@@ -43,8 +40,8 @@ def columns_of_index(index: IndexDef) -> set[str]:
 
 
 def require_unreferenced(
-    dictionary: "Dictionary", table: Table, keys: Iterable[UniqueKey], *, cascade: bool
-) -> "Dictionary":
+    dictionary: Dictionary, table: Table, keys: Iterable[UniqueKey], *, cascade: bool
+) -> Dictionary:
     """The dictionary without the foreign keys that need one of `keys`; ProgrammingError 2BP01 where not `cascade`."""
     lost = [set(key.columns) for key in keys]
     kept = [set(key.columns) for key in table.unique_keys if set(key.columns) not in lost]
@@ -62,7 +59,7 @@ def require_unreferenced(
     return dictionary
 
 
-def release_indexes(dictionary: "Dictionary", names: set[str], *, cascade: bool) -> "Dictionary":
+def release_indexes(dictionary: Dictionary, names: set[str], *, cascade: bool) -> Dictionary:
     """The dictionary without the foreign keys that need the indexes. Without `cascade`, such a key raises 2BP01."""
     for index in [dictionary.indexes[name] for name in sorted(names)]:
         kept = [other for other in dictionary.indexes_of(index.table) if other.name not in names]

@@ -1,10 +1,8 @@
 """Dispatches a DDL statement to the function that applies it."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes import routine_changes, trigger_changes
 from exdbsql.schema.changes.alter_changes import alter_table
 from exdbsql.schema.changes.body_followers import with_resolved_bodies
@@ -69,11 +67,11 @@ from exdbsql.schema.model.ddl_statements import (
     NoEffect,
     SetViewOptions,
 )
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.versioning.overrides import overridable
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
-
-_CHANGES: Final[dict[type[DdlStatement], Callable[["Dictionary", Any], "Dictionary"]]] = {
+_CHANGES: Final[dict[type[DdlStatement], Callable[[Dictionary, Any], Dictionary]]] = {
     CreateTable: create_table,
     DropTable: drop_tables,
     AlterTable: alter_table,
@@ -109,13 +107,13 @@ _CHANGES: Final[dict[type[DdlStatement], Callable[["Dictionary", Any], "Dictiona
 
 
 @overridable
-def apply_ddl(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
+def apply_ddl(dictionary: Dictionary, stmt: DdlStatement) -> Dictionary:
     """The dictionary after `stmt`."""
     made = _applied(dictionary, stmt)
     return made if made is dictionary else with_seeds(dictionary, made, stmt)
 
 
-def _applied(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
+def _applied(dictionary: Dictionary, stmt: DdlStatement) -> Dictionary:
     if isinstance(stmt, AccessChange):
         return change_access(dictionary, stmt)[0]
     if type(stmt) in NAMESPACE_CHANGES:

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from exdbsql.schema.changes.routine_renames import with_values
 from exdbsql.schema.changes.routine_uses import entries_with
@@ -15,10 +14,8 @@ from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.changed_objects import changed_tables
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.stored_texts import StoredText, with_texts
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 
 def with_resolved_bodies(before: Dictionary, after: Dictionary, statement: ddl.DdlStatement) -> Dictionary:

@@ -1,23 +1,19 @@
 """Drops the columns, defaults, constraints, indexes and views that depend on a dropped type or sequence."""
 
-from typing import TYPE_CHECKING
-
-from exdbsql.schema.base.copies import replace
 from exdbsql.schema.changes.alter_changes import drop_column, with_table
 from exdbsql.schema.changes.table_changes import drop_tables, release_sequences, views_reading
 from exdbsql.schema.changes.type_rules import indexes_with_type, tables_with_type, views_with_type
 from exdbsql.schema.model.ddl_statements import DropTable
 from exdbsql.schema.model.dependencies import user_type
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.partition_members import key_columns
 from exdbsql.schema.model.partition_tree import with_partitions
 from exdbsql.schema.model.table import Column, Table
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 
-def without_uses_of_type(dictionary: "Dictionary", name: str) -> "Dictionary":
+def without_uses_of_type(dictionary: Dictionary, name: str) -> Dictionary:
     """The dictionary without what needs the enum type."""
     views = views_with_type(dictionary, name)
     views |= views_reading(dictionary, views)
@@ -52,7 +48,7 @@ def _is_of_type(column: Column, name: str) -> bool:
     return column.generated is not None and name in referenced_types(column.generated)
 
 
-def _without_expressions_of(dictionary: "Dictionary", table_name: str, name: str) -> "Dictionary":
+def _without_expressions_of(dictionary: Dictionary, table_name: str, name: str) -> Dictionary:
     table = dictionary.table(table_name)
     columns = tuple(
         replace(c, default=None) if c.default is not None and name in referenced_types(c.default) else c
@@ -63,7 +59,7 @@ def _without_expressions_of(dictionary: "Dictionary", table_name: str, name: str
     return dictionary if made == table else with_table(dictionary, made)
 
 
-def without_defaults_from(dictionary: "Dictionary", sequences: set[str]) -> "Dictionary":
+def without_defaults_from(dictionary: Dictionary, sequences: set[str]) -> Dictionary:
     """The dictionary without the defaults that take values from the sequences."""
     tables = release_sequences(dictionary, sequences, cascade=True)
     return dictionary if tables is dictionary.tables else dictionary.changed(tables=tables)

@@ -1,21 +1,21 @@
 """Keeps tables, indexes, domains and stored texts consistent with the user-defined collations that they name."""
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.changes.composite_changes import refreshed
 from exdbsql.schema.changes.routine_drops import require_unused, without_uses
 from exdbsql.schema.changes.routine_uses import Use, entries_with
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.collate_clauses import collate_clauses, declared_collations, with_clauses, with_declared
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.parts import changed_entries, parts_of, with_entries
 from exdbsql.schema.model.schema_objects import Collation
 from exdbsql.schema.model.stored_texts import texts_of, with_texts
 from exdbsql.schema.model.table import ORDERED_METHODS, PADDING_RULE, Column, IndexColumn, IndexDef, Table, TableKind
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.collations import (
     ICU_SUFFIX,
     is_collation,
@@ -25,11 +25,8 @@ from exdbsql.schema.types.collations import (
     missing_collation,
 )
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
-
-def copied(dictionary: "Dictionary", source: str, name: str) -> Collation:
+def copied(dictionary: Dictionary, source: str, name: str) -> Collation:
     """The result of CREATE COLLATION ... FROM."""
     if source in dictionary.collations:
         return dictionary.collations[source]._replace(name=name, comment=None)
@@ -42,7 +39,7 @@ def copied(dictionary: "Dictionary", source: str, name: str) -> Collation:
     return Collation(name, "libc", locale, locale)
 
 
-def with_renamed_uses(dictionary: "Dictionary", name: str, new_name: str) -> "Dictionary":
+def with_renamed_uses(dictionary: Dictionary, name: str, new_name: str) -> Dictionary:
     """The dictionary in which the users of a collation have its new stored name."""
 
     def renamed(one: str) -> str:
@@ -56,7 +53,7 @@ def with_renamed_uses(dictionary: "Dictionary", name: str, new_name: str) -> "Di
     return refreshed(dictionary, made, [key for part, key in entries if part == "types"], {}, drops=False)
 
 
-def collation_uses(dictionary: "Dictionary", name: str) -> Iterator[Use]:
+def collation_uses(dictionary: Dictionary, name: str) -> Iterator[Use]:
     """The objects that name a collation. A column is given like a generated one, and a domain like its default."""
     for part, _, value in entries_with(dictionary, ("collations", name)):
         for text in texts_of(part, value):
@@ -70,7 +67,7 @@ def collation_uses(dictionary: "Dictionary", name: str) -> Iterator[Use]:
             yield Use(value, "index" if part == "indexes" else "domain default")
 
 
-def without_users(dictionary: "Dictionary", name: str, *, cascade: bool) -> "Dictionary":
+def without_users(dictionary: Dictionary, name: str, *, cascade: bool) -> Dictionary:
     """The dictionary without what depends on a collation. Raises 2BP01 unless `cascade` allows that."""
     uses = list(collation_uses(dictionary, name))
     if not cascade:
@@ -78,7 +75,7 @@ def without_users(dictionary: "Dictionary", name: str, *, cascade: bool) -> "Dic
     return without_uses(dictionary, uses)
 
 
-def with_key_rules(before: "Dictionary", made: "Dictionary") -> "Dictionary":
+def with_key_rules(before: Dictionary, made: Dictionary) -> Dictionary:
     """`made`, in which each changed column and index knows its `key_rule`. All collations must exist."""
     tables = set()
     for part, key, _, new in changed_entries(parts_of(before), parts_of(made)):
@@ -102,14 +99,14 @@ def with_key_rules(before: "Dictionary", made: "Dictionary") -> "Dictionary":
     return made
 
 
-def _key_rule(dictionary: "Dictionary", collation: str | None, column: Column | None) -> str | None:
+def _key_rule(dictionary: Dictionary, collation: str | None, column: Column | None) -> str | None:
     found = dictionary.collations.get(collation or "")
     if found is not None and not found.is_deterministic:
         return found.rule
     return PADDING_RULE if column and column.keeps_padding else None
 
 
-def _keyed_table(dictionary: "Dictionary", table: Table) -> Table:
+def _keyed_table(dictionary: Dictionary, table: Table) -> Table:
     """Rows are stored under their exact primary key. One with a `key_rule` therefore moves to `Table.uniques`."""
     columns = tuple(replace(one, key_rule=_key_rule(dictionary, one.collation, one)) for one in table.columns)
     table, key = replace(table, columns=columns), table.declared_primary_key
@@ -124,7 +121,7 @@ def _keyed_table(dictionary: "Dictionary", table: Table) -> Table:
     return replace(table, columns=columns, primary_key=None, uniques=(replace(key, is_primary=True), *table.uniques))
 
 
-def _keyed_index(dictionary: "Dictionary", table: Table, index: IndexDef) -> IndexDef:
+def _keyed_index(dictionary: Dictionary, table: Table, index: IndexDef) -> IndexDef:
     def keyed(part: IndexColumn) -> IndexColumn:
         names = referenced_columns(part.expression) if part.expression else [part.name]
         inherits = any(is_nondeterministic(one.key_rule) for one in table.columns if one.name in names)
@@ -146,7 +143,7 @@ def _keyed_index(dictionary: "Dictionary", table: Table, index: IndexDef) -> Ind
     return replace(index, columns=tuple(map(keyed, index.columns)))
 
 
-def _check_table(dictionary: "Dictionary", table: Table) -> None:
+def _check_table(dictionary: Dictionary, table: Table) -> None:
     for child, key in (*((table, one) for one in table.foreign_keys), *dictionary.referencing(table.name)):
         if child.has_key_rule(key.columns) or dictionary.tables[key.parent].has_key_rule(key.parent_columns):
             raise _refused("a foreign key")

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import NamedTuple
 
-from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.base.tokens import Token, scan, tokenize
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.tokens import Token, scan, tokenize
 from exdbsql.schema.model.queries import table_nodes
 from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.model.search_path import Names

@@ -5,12 +5,8 @@ a stored type is refused.
 """
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.persistent_map import PersistentMap
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.changes.alter_changes import drop_column
 from exdbsql.schema.changes.cascades import without_uses_of_type
 from exdbsql.schema.changes.comment_moves import moved_comments
@@ -18,13 +14,17 @@ from exdbsql.schema.changes.routine_uses import Use, described, entries_with
 from exdbsql.schema.changes.type_rules import check_composite, in_use
 from exdbsql.schema.changes.view_dependencies import resolver, with_renamed_constants
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_actions import DropColumn
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import value_of
 from exdbsql.schema.model.row_types import relation_of, row_type_name
 from exdbsql.schema.model.search_path import find_type
 from exdbsql.schema.model.stored_texts import texts_of
 from exdbsql.schema.model.table import Column, CommentKey, View
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.structures.persistent_map import PersistentMap
 from exdbsql.schema.types.composite_types import Attribute, Composite
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.nested_types import (
@@ -37,11 +37,8 @@ from exdbsql.schema.types.nested_types import (
 )
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
-
-def change_attributes(dictionary: "Dictionary", old: SqlType, action: ddl.ChangeAttributes) -> "Dictionary":
+def change_attributes(dictionary: Dictionary, old: SqlType, action: ddl.ChangeAttributes) -> Dictionary:
     """The dictionary after ADD, DROP, ALTER or RENAME ATTRIBUTE. `with_current_types` updates the type's users."""
     made, comments = with_attributes(old, action), dictionary.comments
     for verb, name, new, _ in action.changes:
@@ -59,7 +56,7 @@ def change_attributes(dictionary: "Dictionary", old: SqlType, action: ddl.Change
     return dictionary.changed(types=dictionary.types.set(old.name, made), comments=comments, views=views)
 
 
-def _with_listed_fields(before: "Dictionary", made: "Dictionary") -> PersistentMap[str, View]:
+def _with_listed_fields(before: Dictionary, made: Dictionary) -> PersistentMap[str, View]:
     """The views of `made`, in which ``(value).*`` is replaced by the fields that it stands for in `before`."""
     names = sorted(before.structure.keys(("all fields", ""), "views"))
     views = [before.views[name] for name in names if made.views.get(name) == before.views[name]]
@@ -86,26 +83,26 @@ def with_attributes(old: SqlType, action: ddl.ChangeAttributes) -> Composite:
     return replace(old, members=tuple(members))
 
 
-def require_not_stored(dictionary: "Dictionary", name: str, *, nested: bool = False) -> None:
+def require_not_stored(dictionary: Dictionary, name: str, *, nested: bool = False) -> None:
     """No column holds values of the type (0A000). With `nested`, only the fields of composite values count."""
     for table, column in _columns_with(dictionary, name):
         if not nested or (column.type.element or column.type).is_composite:
             raise _cannot_alter(dictionary, name, table, column)
 
 
-def _columns_with(dictionary: "Dictionary", name: str) -> Iterator[tuple[str, Column]]:
+def _columns_with(dictionary: Dictionary, name: str) -> Iterator[tuple[str, Column]]:
     for table in sorted(dictionary.structure.keys(("type", name), "tables")):
         for column in dictionary.tables[table].columns:
             if any(relation_of(one.name) == name for one in user_types(column.domain or column.type)):
                 yield table, column
 
 
-def _cannot_alter(dictionary: "Dictionary", name: str, table: str, column: Column) -> NotSupportedError:
+def _cannot_alter(dictionary: Dictionary, name: str, table: str, column: Column) -> NotSupportedError:
     kind, used = ("type", "it") if name in dictionary.types else ("table", "its row type")
     return NotSupportedError(f'cannot alter {kind} "{name}" because column "{table}.{column.name}" uses {used}')
 
 
-def with_current_types(before: "Dictionary", made: "Dictionary", statement: ddl.DdlStatement) -> "Dictionary":
+def with_current_types(before: Dictionary, made: Dictionary, statement: ddl.DdlStatement) -> Dictionary:
     """`made`, in which all users of the types and row types that `statement` has changed follow that change."""
     changed = [
         name
@@ -133,7 +130,7 @@ def with_current_types(before: "Dictionary", made: "Dictionary", statement: ddl.
     return replace(refreshed(before, made, sorted(changed), renames, drops_attributes(statement)), version=version)
 
 
-def _drops_field(before: "Dictionary", statement: ddl.DdlStatement, name: str) -> bool:
+def _drops_field(before: Dictionary, statement: ddl.DdlStatement, name: str) -> bool:
     match statement:
         case ddl.AlterType(action=ddl.ChangeAttributes(changes)) if statement.name == name:
             fields = dict(before.types[name].attributes or ())
@@ -143,7 +140,7 @@ def _drops_field(before: "Dictionary", statement: ddl.DdlStatement, name: str) -
     return False
 
 
-def _require_no_constructors(before: "Dictionary", made: "Dictionary", name: str) -> None:
+def _require_no_constructors(before: Dictionary, made: Dictionary, name: str) -> None:
     """Refuse to drop a field while a literal or a ROW lists the fields, because its values would move to others.
 
     Exactly these expressions fail to bind if the type has one more field.
@@ -176,14 +173,14 @@ def drops_attributes(statement: ddl.DdlStatement) -> bool:
     return isinstance(action, ddl.ChangeAttributes) and action.only_drops
 
 
-def _renames(before: "Dictionary", made: "Dictionary", statement: ddl.DdlStatement, names: list[str]) -> dict[str, str]:
+def _renames(before: Dictionary, made: Dictionary, statement: ddl.DdlStatement, names: list[str]) -> dict[str, str]:
     if isinstance(statement, ddl.AlterType) and isinstance(statement.action, ddl.RenameType):
         return {statement.name: statement.action.name}
     tables = {name: made.table_by_id(before.tables[name].id) for name in names if name in before.tables}
     return {name: table.name for name, table in tables.items() if table is not None and table.name != name}
 
 
-def _check_table_change(before: "Dictionary", made: "Dictionary", name: str) -> None:
+def _check_table_change(before: Dictionary, made: Dictionary, name: str) -> None:
     """As in PostgreSQL, an added column must be NULL in the stored rows of the type."""
     old, new = before.tables[name], made.tables[name]
     added = [column for column in new.columns if not old.has_column(column.name)]
@@ -192,7 +189,7 @@ def _check_table_change(before: "Dictionary", made: "Dictionary", name: str) -> 
         require_not_stored(before, name)
 
 
-def _without_users(before: "Dictionary", made: "Dictionary", name: str, *, cascade: bool) -> "Dictionary":
+def _without_users(before: Dictionary, made: Dictionary, name: str, *, cascade: bool) -> Dictionary:
     """Drop the columns, fields and domains that have a dropped type."""
 
     def has_it(declared: SqlType) -> bool:
@@ -220,8 +217,8 @@ def _without_users(before: "Dictionary", made: "Dictionary", name: str, *, casca
 
 
 def refreshed(
-    before: "Dictionary", made: "Dictionary", names: list[str], renames: Mapping[str, str], drops: bool
-) -> "Dictionary":
+    before: Dictionary, made: Dictionary, names: list[str], renames: Mapping[str, str], drops: bool
+) -> Dictionary:
     """`made`, with the copies of types in the users of `names` replaced by the current definitions."""
     known: dict[str, SqlType | None] = {}
 

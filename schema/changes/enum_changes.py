@@ -1,11 +1,6 @@
 """Applies ALTER TYPE and ALTER DOMAIN to a dictionary."""
 
-from typing import TYPE_CHECKING
-
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import did_you_mean, quote_text
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.comment_moves import renamed_comments
 from exdbsql.schema.changes.composite_changes import change_attributes, refreshed, require_not_stored, with_attributes
 from exdbsql.schema.changes.label_literals import LabelLiterals
@@ -19,6 +14,7 @@ from exdbsql.schema.changes.type_rules import (
 )
 from exdbsql.schema.changes.view_dependencies import with_renamed_constants
 from exdbsql.schema.errors import ConflictError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import did_you_mean, quote_text
 from exdbsql.schema.model.ddl_statements import (
     AddLabel,
     AlterDomain,
@@ -27,18 +23,18 @@ from exdbsql.schema.model.ddl_statements import (
     RenameLabel,
     RenameType,
 )
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import find_type
 from exdbsql.schema.model.table import Column
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.enum_types import check_labels
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType, array_of, enum_type
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.versioning.overrides import overridable
 
 
-def alter_type(dictionary: "Dictionary", stmt: AlterType) -> "Dictionary":
+def alter_type(dictionary: Dictionary, stmt: AlterType) -> Dictionary:
     """The dictionary with the type changed, in the tables that use it too.
 
     Raises ProgrammingError: 42704, 42710, 22023, 42602.
@@ -65,14 +61,14 @@ def alter_type(dictionary: "Dictionary", stmt: AlterType) -> "Dictionary":
 
 
 @overridable
-def with_renamed_literals(dictionary: "Dictionary", enum: SqlType, action: RenameLabel) -> "Dictionary":
+def with_renamed_literals(dictionary: Dictionary, enum: SqlType, action: RenameLabel) -> Dictionary:
     """The dictionary whose expressions and queries name the new label. The type does not have it yet."""
     with_both = _with_type(dictionary, enum, altered_type(enum, AddLabel(action.new_label)), None)
     with_both = refreshed(dictionary, with_both, [enum.name], {}, drops=False)
     return LabelLiterals(dictionary, with_both, enum.name, action).rewritten()
 
 
-def alter_domain(dictionary: "Dictionary", stmt: AlterDomain) -> "Dictionary":
+def alter_domain(dictionary: Dictionary, stmt: AlterDomain) -> Dictionary:
     """The dictionary with the domain changed, in the tables that use it too."""
     if require_domain(stmt.old.name, dictionary.types) != stmt.old:
         raise ConflictError(f"another transaction changed domain {stmt.old}", hint="Run the transaction again.")
@@ -124,7 +120,7 @@ def _place(labels: list[str], label: str) -> int:
     return labels.index(label)
 
 
-def _with_type(dictionary: "Dictionary", old: SqlType, made: SqlType, renamed: RenameLabel | None) -> "Dictionary":
+def _with_type(dictionary: Dictionary, old: SqlType, made: SqlType, renamed: RenameLabel | None) -> Dictionary:
     """The dictionary with the type replaced, also in its columns. A default that is a renamed label follows."""
 
     def column(one: Column) -> Column:

@@ -1,21 +1,17 @@
 """Adds and renames EXCLUDE constraints. Each is an entry among the dictionary's indexes, under the constraint's name."""
 
-from typing import TYPE_CHECKING
-
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import check_name
 from exdbsql.schema.changes.comment_moves import moved_comments
 from exdbsql.schema.changes.type_rules import require_no_composite
 from exdbsql.schema.errors import DdlNotSupportedError
+from exdbsql.schema.lexer.identifiers import check_name
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.table import CommentKey, IndexDef, Table, TableKind
 from exdbsql.schema.model.table_rules import complete_index, require_new_constraint, require_new_relation
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 
-def add_exclusion(dictionary: "Dictionary", table: Table, index: IndexDef) -> "Dictionary":
+def add_exclusion(dictionary: Dictionary, table: Table, index: IndexDef) -> Dictionary:
     """The dictionary with the constraint. The engine checks its method and operators."""
     if table.kind is TableKind.DISTRIBUTED:
         raise DdlNotSupportedError(
@@ -30,7 +26,7 @@ def add_exclusion(dictionary: "Dictionary", table: Table, index: IndexDef) -> "D
     return dictionary.changed(indexes=dictionary.indexes.set(index.name, index))
 
 
-def rename_exclusion(dictionary: "Dictionary", index: IndexDef, name: str) -> "Dictionary":
+def rename_exclusion(dictionary: Dictionary, index: IndexDef, name: str) -> Dictionary:
     """The dictionary with the constraint and its index under another name."""
     check_name(name)
     require_new_relation(name, dictionary.relation_names())

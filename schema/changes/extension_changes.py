@@ -1,12 +1,9 @@
 """Applies the statements on extensions. Each function checks its own privileges."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.manifests import Manifest, extensions
-from exdbsql.schema.base.stored_names import bare_name, split_name, stored_name
 from exdbsql.schema.changes.extension_uses import (
     dependents,
     described_dependent,
@@ -18,15 +15,16 @@ from exdbsql.schema.changes.routine_uses import Use
 from exdbsql.schema.changes.type_rules import in_use, require_no_such_type
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.extensions.manifests import Manifest, extensions
+from exdbsql.schema.lexer.stored_names import bare_name, split_name, stored_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey, database_key, denied, initial_acl
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.extensions import Extension
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 
-def _create(dictionary: "Dictionary", statement: ddl.CreateExtension) -> "Dictionary":
+def _create(dictionary: Dictionary, statement: ddl.CreateExtension) -> Dictionary:
     name, role, access = statement.name, statement.role, dictionary.access
     manifest = extensions()[bare_name(name)]
     if name in dictionary.extensions:
@@ -58,7 +56,7 @@ def _version(manifest: Manifest, wanted: str | None) -> str:
     return manifest.version
 
 
-def _require_room(dictionary: "Dictionary", manifest: Manifest, schema: str) -> None:
+def _require_room(dictionary: Dictionary, manifest: Manifest, schema: str) -> None:
     """The schema exists, and none of its objects has the name of a type or the signature of a function of the extension."""
     if bare_name(schema) != "pg_catalog":
         require_schema(dictionary, schema)
@@ -71,19 +69,19 @@ def _require_room(dictionary: "Dictionary", manifest: Manifest, schema: str) -> 
                 raise duplicate_function(routine)
 
 
-def _owned(dictionary: "Dictionary", name: str, role: str) -> Extension:
+def _owned(dictionary: Dictionary, name: str, role: str) -> Extension:
     if name not in dictionary.extensions:
         raise ProgrammingError(f'extension "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT)
     dictionary.access.require_owner(role, _key(name))
     return dictionary.extensions[name]
 
 
-def _replaced(dictionary: "Dictionary", made: Extension) -> "Dictionary":
+def _replaced(dictionary: Dictionary, made: Extension) -> Dictionary:
     is_same = dictionary.extensions[made.name] == made
     return dictionary if is_same else dictionary.changed(extensions=dictionary.extensions.set(made.name, made))
 
 
-def _alter(dictionary: "Dictionary", statement: ddl.AlterExtension) -> "Dictionary":
+def _alter(dictionary: Dictionary, statement: ddl.AlterExtension) -> Dictionary:
     old, schema = _owned(dictionary, statement.name, statement.role), statement.schema
     if schema is None:
         return _replaced(dictionary, old._replace(version=_version(old.manifest, statement.version)))
@@ -92,11 +90,11 @@ def _alter(dictionary: "Dictionary", statement: ddl.AlterExtension) -> "Dictiona
     return _replaced(dictionary, old._replace(schema=schema))
 
 
-def _comment(dictionary: "Dictionary", statement: ddl.CommentOnExtension) -> "Dictionary":
+def _comment(dictionary: Dictionary, statement: ddl.CommentOnExtension) -> Dictionary:
     return _replaced(dictionary, _owned(dictionary, statement.name, statement.role)._replace(comment=statement.text))
 
 
-def _drop(dictionary: "Dictionary", statement: ddl.DropExtension) -> "Dictionary":
+def _drop(dictionary: Dictionary, statement: ddl.DropExtension) -> Dictionary:
     names = [name for name in statement.names if name in dictionary.extensions or not statement.if_exists]
     for extension in [_owned(dictionary, name, statement.role) for name in dict.fromkeys(names)]:
         found = dependents(dictionary, extension.name)
@@ -110,13 +108,13 @@ def _drop(dictionary: "Dictionary", statement: ddl.DropExtension) -> "Dictionary
     return dictionary
 
 
-def extension_in_use(dictionary: "Dictionary", name: str, found: list[Use]) -> ProgrammingError:
+def extension_in_use(dictionary: Dictionary, name: str, found: list[Use]) -> ProgrammingError:
     """The error 2BP01."""
     lines = (f"{described_dependent(dictionary, one)} depends on extension {name}" for one in found)
     return in_use(f"extension {name}", list(dict.fromkeys(lines)))
 
 
-EXTENSION_CHANGES: Final[dict[type[ddl.DdlStatement], Callable[["Dictionary", Any], "Dictionary"]]] = {
+EXTENSION_CHANGES: Final[dict[type[ddl.DdlStatement], Callable[[Dictionary, Any], Dictionary]]] = {
     ddl.CreateExtension: _create,
     ddl.AlterExtension: _alter,
     ddl.CommentOnExtension: _comment,

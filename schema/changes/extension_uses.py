@@ -5,19 +5,19 @@ The lookups of the dictionary give the candidates. A stored text depends on an e
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.manifests import extensions, install_hint, listing
-from exdbsql.schema.base.stored_names import bare_name, is_temporary_name, schema_of, split_name, stored_schema
 from exdbsql.schema.changes.routine_drops import without_uses
 from exdbsql.schema.changes.routine_uses import Use, described, entries_with
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import Error, ProgrammingError
+from exdbsql.schema.extensions.manifests import extensions, install_hint, listing
+from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, schema_of, split_name, stored_schema
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_actions import DropColumn
 from exdbsql.schema.model.dependencies import Member, declared_members
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.extensions import mentioned_extensions, providers
 from exdbsql.schema.model.partition_members import key_columns
 from exdbsql.schema.model.parts import changed_entries, parts_of
@@ -25,15 +25,13 @@ from exdbsql.schema.model.routine_lookup import support_calls, support_functions
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.stored_texts import StoredText, texts_of
 from exdbsql.schema.model.triggers import Trigger
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 _LIKE: Final = {"column": "generated", "domain": "domain default"}
 """For a place with a declared type, the place of a text that goes with the same object."""
 
 
-def dependents(dictionary: "Dictionary", name: str) -> list[Use]:
+def dependents(dictionary: Dictionary, name: str) -> list[Use]:
     """The objects that depend on an extension directly. The places are those of `StoredText` and `Member`."""
     own = bare_name(name)
     without = _without(dictionary, lambda other: bare_name(other) == own)
@@ -50,14 +48,14 @@ def dependents(dictionary: "Dictionary", name: str) -> list[Use]:
     return found
 
 
-def _has_support_from(dictionary: "Dictionary", routine: Routine, extension: str) -> bool:
+def _has_support_from(dictionary: Dictionary, routine: Routine, extension: str) -> bool:
     """Whether an aggregate calls a function of an extension."""
     defined = support_functions(dictionary, routine)
     names = (name for field, (name, _) in support_calls(routine).items() if field not in defined)
     return any(one.name == extension for name in names for one in providers(name))
 
 
-def _is_scalar(dictionary: "Dictionary", member: Member) -> bool:
+def _is_scalar(dictionary: Dictionary, member: Member) -> bool:
     """Whether the key of an index is a column whose type has no default class but that of the extension."""
     if not member.part:
         return False
@@ -65,7 +63,7 @@ def _is_scalar(dictionary: "Dictionary", member: Member) -> bool:
     return not (kind.is_array or kind.is_json or (kind.definition and listing("types", kind.name)))
 
 
-def _without(dictionary: "Dictionary", is_hidden: Callable[[str], bool]) -> "Dictionary":
+def _without(dictionary: Dictionary, is_hidden: Callable[[str], bool]) -> Dictionary:
     return replace(dictionary, extensions=dictionary.extensions.without(filter(is_hidden, dictionary.extensions)))
 
 
@@ -73,7 +71,7 @@ def _is_elsewhere(name: str, other: str) -> bool:
     return split_name(name)[0] != split_name(other)[0]
 
 
-def _binds(dictionary: "Dictionary", text: StoredText) -> bool:
+def _binds(dictionary: Dictionary, text: StoredText) -> bool:
     try:
         resolver().called_routines(text, dictionary)
     except Error:
@@ -81,14 +79,14 @@ def _binds(dictionary: "Dictionary", text: StoredText) -> bool:
     return True
 
 
-def described_dependent(dictionary: "Dictionary", use: Use) -> str:
+def described_dependent(dictionary: Dictionary, use: Use) -> str:
     """The object as PostgreSQL's messages name it."""
     if use.place == "field":
         return f"column {use.member} of composite type {use.owner.name}"
     return described(dictionary, use._replace(place=_LIKE.get(use.place, use.place)))
 
 
-def without_dependents(dictionary: "Dictionary", uses: Iterable[Use]) -> "Dictionary":
+def without_dependents(dictionary: Dictionary, uses: Iterable[Use]) -> Dictionary:
     """The dictionary after CASCADE. An object may have gone with an earlier one."""
     for owner, place, member in sorted(uses, key=lambda use: use.place in ("column", "field", "domain")):
         if place == "field":
@@ -105,7 +103,7 @@ def without_dependents(dictionary: "Dictionary", uses: Iterable[Use]) -> "Dictio
     return dictionary
 
 
-def require_extensions(before: "Dictionary", made: "Dictionary") -> None:
+def require_extensions(before: Dictionary, made: Dictionary) -> None:
     """Raise 42704 or 42883 if a new definition uses an extension that its database lacks.
 
     An operator class needs no extension, because stored indexes may name one without it.
@@ -124,7 +122,7 @@ def require_extensions(before: "Dictionary", made: "Dictionary") -> None:
                     resolver().called_routines(text, _without(made, partial(_is_elsewhere, key)))
 
 
-def replaces_member(dictionary: "Dictionary", routine: Routine) -> bool:
+def replaces_member(dictionary: Dictionary, routine: Routine) -> bool:
     """Whether an extension has a function with the schema, name and input types of a routine."""
     database, _, name = split_name(routine.name)
     installed = (dictionary.extensions.get(stored_schema(database, one.name)) for one in listing("functions", name))
@@ -138,7 +136,7 @@ def duplicate_function(routine: Routine) -> ProgrammingError:
     return ProgrammingError(message, sqlstate="42723")
 
 
-def _require_free_names(before: "Dictionary", made: "Dictionary") -> None:
+def _require_free_names(before: Dictionary, made: Dictionary) -> None:
     """Raise 42710 if a new type or relation has the name of an extension's type in the same schema."""
     for part in ("types", "tables", "views") if made.extensions else ():
         for key in getattr(before, part).changed_keys(entries := getattr(made, part)):
@@ -148,7 +146,7 @@ def _require_free_names(before: "Dictionary", made: "Dictionary") -> None:
                     raise ProgrammingError(f'type "{key}" already exists', sqlstate=sqlstate.DUPLICATE_OBJECT)
 
 
-def _missing(before: "Dictionary", made: "Dictionary") -> Iterator[tuple[str, Any, Any, str]]:
+def _missing(before: Dictionary, made: Dictionary) -> Iterator[tuple[str, Any, Any, str]]:
     """The changed entries that may use an absent extension. A temporary object has no database in its name."""
     for part, key, _, value in changed_entries(parts_of(before), parts_of(made)):
         for word, name, *_ in (term for term in made.terms_of(part, key) if len(term) > 1):

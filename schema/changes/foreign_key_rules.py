@@ -1,21 +1,18 @@
 """Validates a foreign key against its table and the referenced table. The SQLSTATEs are PostgreSQL's."""
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import did_you_mean
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import ForeignKey, IndexDef, Table
 from exdbsql.schema.model.table_rules import has_unique_key
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.sql_types import SqlType
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
-
-def complete_foreign_keys(table: Table, dictionary: "Dictionary") -> Table:
+def complete_foreign_keys(table: Table, dictionary: Dictionary) -> Table:
     """`table`, its constraints named, with the rules of its foreign keys checked and their referenced columns filled in.
 
     A table and the one that it references are of the same kind: rows that other nodes change by other ways than this
@@ -26,7 +23,7 @@ def complete_foreign_keys(table: Table, dictionary: "Dictionary") -> Table:
     return replace(table, foreign_keys=tuple(_complete(key, table, dictionary) for key in table.foreign_keys))
 
 
-def _complete(key: ForeignKey, table: Table, dictionary: "Dictionary") -> ForeignKey:
+def _complete(key: ForeignKey, table: Table, dictionary: Dictionary) -> ForeignKey:
     tables = dictionary.tables
     for name in key.columns + key.on_delete_columns:
         _require_column(name, table)

@@ -1,23 +1,19 @@
 """Applies CREATE INDEX, ALTER INDEX and DROP INDEX to a dictionary."""
 
-from typing import TYPE_CHECKING
-
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.alter_rules import release_indexes
 from exdbsql.schema.changes.object_renames import rename_index
 from exdbsql.schema.changes.type_rules import require_no_composite
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.model.ddl_statements import AlterIndex, CreateIndex, DropIndex
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table_rules import complete_index
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 
-def create_index(dictionary: "Dictionary", stmt: CreateIndex) -> "Dictionary":
+def create_index(dictionary: Dictionary, stmt: CreateIndex) -> Dictionary:
     """The dictionary with the index."""
     taken = dictionary.relation_names()
     if stmt.if_not_exists and stmt.index.name in taken:
@@ -28,7 +24,7 @@ def create_index(dictionary: "Dictionary", stmt: CreateIndex) -> "Dictionary":
     return dictionary.changed(indexes=dictionary.indexes.set(index.name, index))
 
 
-def alter_index(dictionary: "Dictionary", stmt: AlterIndex) -> "Dictionary":
+def alter_index(dictionary: Dictionary, stmt: AlterIndex) -> Dictionary:
     """The dictionary with the index renamed, or with its options changed. The index of a key has no options."""
     if not stmt.options or stmt.name not in dictionary.relation_names():
         return rename_index(dictionary, stmt)
@@ -40,7 +36,7 @@ def alter_index(dictionary: "Dictionary", stmt: AlterIndex) -> "Dictionary":
     return dictionary if index == old else dictionary.changed(indexes=dictionary.indexes.set(index.name, index))
 
 
-def drop_indexes(dictionary: "Dictionary", stmt: DropIndex) -> "Dictionary":
+def drop_indexes(dictionary: Dictionary, stmt: DropIndex) -> Dictionary:
     """The dictionary without the indexes."""
     for name in stmt.names:
         if name not in dictionary.indexes or dictionary.indexes[name].exclusion is not None:
@@ -50,7 +46,7 @@ def drop_indexes(dictionary: "Dictionary", stmt: DropIndex) -> "Dictionary":
     return dictionary.changed(indexes=dictionary.indexes.without(gone)) if gone else dictionary
 
 
-def _refuse(dictionary: "Dictionary", name: str, *, if_exists: bool) -> None:
+def _refuse(dictionary: Dictionary, name: str, *, if_exists: bool) -> None:
     """Raises unless the index simply does not exist and need not."""
     index = dictionary.indexes.get(name)
     if (table := dictionary.table_of_key(name) if index is None else dictionary.tables[index.table]) is not None:

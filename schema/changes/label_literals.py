@@ -7,42 +7,40 @@ values of the type too, although they are cast only when the expression runs.
 
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import quote_text
-from exdbsql.schema.base.overrides import bind_stored
-from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.changes.routine_uses import entries_with
 from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import Error
+from exdbsql.schema.lexer.identifiers import quote_text
+from exdbsql.schema.lexer.tokens import TokenKind, tokenize
 from exdbsql.schema.model.ddl_statements import RenameLabel
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import with_entries
 from exdbsql.schema.model.queries import parse_stored_query
 from exdbsql.schema.model.references import replaced
 from exdbsql.schema.model.stored_texts import CODE_PARTS, StoredText, with_texts
 from exdbsql.schema.model.table import Column, IndexDef, Table, View
 from exdbsql.schema.sqlstate import INVALID_TEXT_REPRESENTATION
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.syntax.tree import find_all
 from exdbsql.schema.types.sql_types import TEXT, array_of
 from exdbsql.schema.values.array import Array
+from exdbsql.schema.versioning.overrides import bind_stored
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
-
-_Bind = Callable[[str, "Dictionary"], object]
+_Bind = Callable[[str, Dictionary], object]
 
 
 class LabelLiterals:
     """Rewrites the definitions of `before`. In `with_both`, the enum type also has the new label."""
 
-    def __init__(self, before: "Dictionary", with_both: "Dictionary", type_name: str, action: RenameLabel) -> None:
+    def __init__(self, before: Dictionary, with_both: Dictionary, type_name: str, action: RenameLabel) -> None:
         self._before, self._with_both, self._type_name, self._action = before, with_both, type_name, action
 
-    def rewritten(self) -> "Dictionary":
+    def rewritten(self) -> Dictionary:
         """`before` with rewritten tables, indexes, views, routines and triggers."""
         before, type_name = self._before, self._type_name
         types = [("type", name) for name in (type_name, *before.structure.keys(("type", type_name), "types"))]
@@ -85,14 +83,14 @@ class LabelLiterals:
         return replace(view, query=self._text(view.query, parse_stored_query(view.query), resolver().resolved_query))
 
     def _code(self, stored: StoredText) -> str:
-        def bind(text: str, dictionary: "Dictionary") -> None:
+        def bind(text: str, dictionary: Dictionary) -> None:
             owner = dictionary.types[stored.owner.name] if stored.place.startswith("domain") else stored.owner
             resolver().called_routines(stored._replace(text=text, owner=owner), dictionary)
 
         return self._text(stored.text, None, bind)
 
     def _expression(self, expression: str, table: str, column: str | None = None) -> str:
-        def bind(text: str, dictionary: "Dictionary") -> None:
+        def bind(text: str, dictionary: Dictionary) -> None:
             resolver().bind_expression(text, dictionary, dictionary.table(table), column)
 
         return self._text(expression, bind_stored(parse_expression, expression), bind)
@@ -140,7 +138,7 @@ def _string_elements(array: nodes.Expression) -> Iterator[nodes.String]:
             yield from _string_elements(element)
 
 
-def _has_invalid_literal(bind: _Bind, text: str, dictionary: "Dictionary") -> bool:
+def _has_invalid_literal(bind: _Bind, text: str, dictionary: Dictionary) -> bool:
     """Other errors do not count: a select item differs from its GROUP BY item while only one of them is changed."""
     try:
         bind(text, dictionary)

@@ -5,10 +5,9 @@ that the dependency rules of views protect its query.
 """
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
 from exdbsql.schema.changes.alter_changes import alter_table, with_table
 from exdbsql.schema.changes.object_changes import create_view
 from exdbsql.schema.changes.table_changes import create_table, drop_tables
@@ -16,37 +15,36 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.ddl_actions import RenameColumn, RenameTable, StorageSetting
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import View
+from exdbsql.schema.structures.copies import replace
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
-
-_Change = Callable[["Dictionary", Any], "Dictionary"]
+_Change = Callable[[Dictionary, Any], Dictionary]
 
 
 def _wrong_kind(name: str, kind: str, hint: str | None = None) -> ProgrammingError:
     return ProgrammingError(f'"{name}" is not a {kind}', sqlstate=sqlstate.WRONG_OBJECT_TYPE, hint=hint)
 
 
-def require_materialized_view(dictionary: "Dictionary", name: str) -> None:
+def require_materialized_view(dictionary: Dictionary, name: str) -> None:
     """Raise 42809 if the name belongs to another kind of relation."""
     if name in dictionary.relation_names() and (name not in dictionary.tables or not dictionary.tables[name].query):
         raise _wrong_kind(name, "materialized view")
 
 
-def _create(dictionary: "Dictionary", statement: ddl.CreateMaterializedView) -> "Dictionary":
+def _create(dictionary: Dictionary, statement: ddl.CreateMaterializedView) -> Dictionary:
     create_view(dictionary, ddl.CreateView(View(statement.table.name, statement.table.query or "")))  # Checks names.
     return create_table(dictionary, statement)
 
 
-def _alter(dictionary: "Dictionary", statement: ddl.AlterMaterializedView) -> "Dictionary":
+def _alter(dictionary: Dictionary, statement: ddl.AlterMaterializedView) -> Dictionary:
     require_materialized_view(dictionary, statement.name)
     if statement.is_populated is None:
         return alter_table(dictionary, statement)
     return with_table(dictionary, replace(dictionary.table(statement.name), is_populated=statement.is_populated))
 
 
-def _drop(dictionary: "Dictionary", statement: ddl.DropMaterializedView) -> "Dictionary":
+def _drop(dictionary: Dictionary, statement: ddl.DropMaterializedView) -> Dictionary:
     for name in statement.names:
         require_materialized_view(dictionary, name)
     return drop_tables(dictionary, statement)
@@ -59,7 +57,7 @@ MATERIALIZED_VIEW_CHANGES: Final[dict[type[ddl.DdlStatement], _Change]] = {
 }
 
 
-def with_materialized_views(change: _Change, dictionary: "Dictionary", statement: ddl.DdlStatement) -> "Dictionary":
+def with_materialized_views(change: _Change, dictionary: Dictionary, statement: ddl.DdlStatement) -> Dictionary:
     """The result of `change`, including its effect on materialized views."""
     if ("materialized",) not in dictionary.structure.entries:
         return change(dictionary, statement)
@@ -85,7 +83,7 @@ def with_materialized_views(change: _Change, dictionary: "Dictionary", statement
     return _checked(dictionary, replace(made, version=after.version))
 
 
-def _materialized_dependents(dictionary: "Dictionary", targets: tuple[str, ...]) -> dict[str, View]:
+def _materialized_dependents(dictionary: Dictionary, targets: tuple[str, ...]) -> dict[str, View]:
     """The materialized views that depend on the targets, directly or not, as views."""
     seen, todo = set(targets), list(targets)
     for name in todo:
@@ -105,7 +103,7 @@ def _require_applicable(statement: ddl.DdlStatement, name: str) -> None:
         raise _wrong_kind(name, "table", "The query defines the columns of a materialized view.")
 
 
-def _checked(before: "Dictionary", dictionary: "Dictionary") -> "Dictionary":
+def _checked(before: Dictionary, dictionary: Dictionary) -> Dictionary:
     """Reject foreign keys to materialized views."""
     for _, table in changed_tables(before, dictionary):
         for key in () if table is None else table.foreign_keys:

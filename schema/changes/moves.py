@@ -1,14 +1,14 @@
 """Moves objects to another schema or database, and updates every reference to their stored names."""
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import sibling_name, split_name
 from exdbsql.schema.changes.routine_renames import with_followed_names
 from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import sibling_name, split_name
 from exdbsql.schema.model.access import language_key
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entry_wire import key_to_wire
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
@@ -19,14 +19,12 @@ from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.stored_texts import with_texts
 from exdbsql.schema.model.table import Column, CommentKey, IndexDef, Sequence, Table, View
 from exdbsql.schema.model.table_rules import require_new_relation, with_constraint_names
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.nested_types import is_user_defined, with_parts
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType, array_of
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 _AFFECTED: Final = {
     "relation": (("tables", "indexes", "sequences", "views"), ("name", "columns", "parent", "partition of", "type")),
@@ -40,7 +38,7 @@ _AFFECTED: Final = {
 _FOLLOWING_LATER: Final = ("routines", "triggers", *(name for name, part in OPTIONAL_PARTS.items() if not part.moved))
 
 
-def moved(dictionary: "Dictionary", **renames: Mapping[str, str]) -> "Dictionary":
+def moved(dictionary: Dictionary, **renames: Mapping[str, str]) -> Dictionary:
     """The dictionary with new stored names. The keywords are relation, type, schema, database and extension."""
     taken = dictionary.relation_names()
     for name in sorted(renames.get("relation", {}).values()):
@@ -55,7 +53,7 @@ def moved(dictionary: "Dictionary", **renames: Mapping[str, str]) -> "Dictionary
     return with_followed_names(dictionary, made, renames.get("relation", {}), renames.get("type", {}))
 
 
-def _affected(dictionary: "Dictionary", renames: Mapping[str, Mapping[str, str]]) -> set[Entry]:
+def _affected(dictionary: Dictionary, renames: Mapping[str, Mapping[str, str]]) -> set[Entry]:
     """The entries that are renamed, and those that refer to one. Routines and triggers follow later."""
     found: set[Entry] = set()
     for kind, names in renames.items():
@@ -68,7 +66,7 @@ def _affected(dictionary: "Dictionary", renames: Mapping[str, Mapping[str, str]]
 
 
 class _Move:
-    def __init__(self, dictionary: "Dictionary", renames: Mapping[str, Mapping[str, str]]) -> None:
+    def __init__(self, dictionary: Dictionary, renames: Mapping[str, Mapping[str, str]]) -> None:
         self._dictionary = dictionary
         self._renames = {"type": {}, "schema": {}, "database": {}, "relation": {}, "extension": {}, **renames}
 

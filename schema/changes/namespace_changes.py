@@ -1,20 +1,9 @@
 """Applies the statements on schemas and databases, and SET SCHEMA. Each function checks its own privileges."""
 
 from collections.abc import Callable, Collection, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.stored_names import (
-    PUBLIC_SCHEMA,
-    SEPARATOR,
-    SYSTEM_SCHEMAS,
-    bare_name,
-    schema_of,
-    split_name,
-    stored_name,
-    stored_schema,
-)
 from exdbsql.schema.changes.cascades import without_defaults_from
 from exdbsql.schema.changes.moves import moved
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
@@ -25,15 +14,24 @@ from exdbsql.schema.changes.schema_constants import with_renamed_constants
 from exdbsql.schema.changes.schema_objects import with_moved_objects
 from exdbsql.schema.changes.type_rules import type_missing
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import (
+    PUBLIC_SCHEMA,
+    SEPARATOR,
+    SYSTEM_SCHEMAS,
+    bare_name,
+    schema_of,
+    split_name,
+    stored_name,
+    stored_schema,
+)
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import SUPERUSER, Access, ObjectKey, database_key, denied, initial_acl, schema_key
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.oids import RESERVED_DATABASES
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS, described_entry
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.sql_types import SqlType
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 
 def _with_owner(access: Access, user: str, owner: str | None, *keys: ObjectKey) -> Access:
@@ -47,7 +45,7 @@ def _with_owner(access: Access, user: str, owner: str | None, *keys: ObjectKey) 
     )
 
 
-def _require_new_schema(dictionary: "Dictionary", name: str, user: str) -> None:
+def _require_new_schema(dictionary: Dictionary, name: str, user: str) -> None:
     _require_database(dictionary, split_name(name)[0])
     dictionary.access.require(user, database_key(name), "CREATE")
     if bare_name(name).startswith("pg_") or SEPARATOR in bare_name(name):
@@ -56,7 +54,7 @@ def _require_new_schema(dictionary: "Dictionary", name: str, user: str) -> None:
         raise ProgrammingError(f'schema "{name}" already exists', sqlstate=sqlstate.DUPLICATE_SCHEMA)
 
 
-def _create_schema(dictionary: "Dictionary", statement: ddl.CreateSchema) -> "Dictionary":
+def _create_schema(dictionary: Dictionary, statement: ddl.CreateSchema) -> Dictionary:
     name = statement.name
     if statement.if_not_exists and name in dictionary.schemas:
         return dictionary
@@ -65,7 +63,7 @@ def _create_schema(dictionary: "Dictionary", statement: ddl.CreateSchema) -> "Di
     return dictionary.changed(schemas=dictionary.schemas | {name}, access=access)
 
 
-def _rename_schema(dictionary: "Dictionary", statement: ddl.AlterSchema) -> "Dictionary":
+def _rename_schema(dictionary: Dictionary, statement: ddl.AlterSchema) -> Dictionary:
     dictionary.access.require_owner(statement.role, require_schema(dictionary, statement.name))
     _require_new_schema(dictionary, statement.new_name, statement.role)
     made = _with_schemas_renamed(dictionary, {statement.name: statement.new_name}, {})
@@ -76,13 +74,13 @@ def _in_schema(schema: str, name: str) -> str:
     return stored_name(split_name(schema)[0], bare_name(schema), bare_name(name))
 
 
-def _with_indexes(dictionary: "Dictionary", key: ObjectKey) -> list[str]:
+def _with_indexes(dictionary: Dictionary, key: ObjectKey) -> list[str]:
     """The names of a relation, its indexes and its keys."""
     keys = dictionary.tables[key.name].unique_keys if key.kind == "table" else ()
     return [key.name, *(index.name for index in dictionary.indexes_of(key.name)), *(unique.name for unique in keys)]
 
 
-def _with_schemas_renamed(dictionary: "Dictionary", schemas: dict[str, str], databases: dict[str, str]) -> "Dictionary":
+def _with_schemas_renamed(dictionary: Dictionary, schemas: dict[str, str], databases: dict[str, str]) -> Dictionary:
     routines = {one: _in_schema(schemas[schema_of(one.name)], one.name) for one in routines_in(dictionary, schemas)}
     dictionary = with_renamed_routines(dictionary, routines) if routines else dictionary
     dictionary = with_moved_objects(dictionary, schemas)
@@ -109,7 +107,7 @@ def _with_schemas_renamed(dictionary: "Dictionary", schemas: dict[str, str], dat
     return moved(replace(dictionary, access=explicit), **renames)
 
 
-def _drop_schemas(dictionary: "Dictionary", statement: ddl.DropSchema) -> "Dictionary":
+def _drop_schemas(dictionary: Dictionary, statement: ddl.DropSchema) -> Dictionary:
     gone = [name for name in statement.names if name in dictionary.schemas or not statement.if_exists]
     for name in gone:
         dictionary.access.require_owner(statement.role, require_schema(dictionary, name))
@@ -127,18 +125,18 @@ def _drop_schemas(dictionary: "Dictionary", statement: ddl.DropSchema) -> "Dicti
     return _without_schemas(dictionary, gone) if gone else dictionary
 
 
-def _extensions_in(dictionary: "Dictionary", schemas: Collection[str]) -> tuple[str, ...]:
+def _extensions_in(dictionary: Dictionary, schemas: Collection[str]) -> tuple[str, ...]:
     return tuple(
         sorted(name for schema in schemas for name in dictionary.structure.keys(("schema", schema), "extensions"))
     )
 
 
-def _optional_entries(dictionary: "Dictionary", kind: str, names: Collection[str]) -> list[Entry]:
+def _optional_entries(dictionary: Dictionary, kind: str, names: Collection[str]) -> list[Entry]:
     """The entries of optional parts that belong to some schemas or databases."""
     return sorted(one for one in dictionary.dependents(*((kind, name) for name in names)) if one[0] in OPTIONAL_PARTS)
 
 
-def _without_optional_entries(made: "Dictionary", kind: str, names: Collection[str]) -> "Dictionary":
+def _without_optional_entries(made: Dictionary, kind: str, names: Collection[str]) -> Dictionary:
     for part, key in _optional_entries(made, kind, names):
         if (drop := OPTIONAL_PARTS[part].drop) and (value := value_of(made, part, key)) is not None:
             made = made.with_ddl(drop(key, value))
@@ -146,7 +144,7 @@ def _without_optional_entries(made: "Dictionary", kind: str, names: Collection[s
     return made.changed(**with_entries(made, remaining)) if remaining else made
 
 
-def _without_schemas(dictionary: "Dictionary", gone: Collection[str]) -> "Dictionary":
+def _without_schemas(dictionary: Dictionary, gone: Collection[str]) -> Dictionary:
     members = members_of(dictionary, gone)
     made = without_defaults_from(dictionary, {key.name for key in members if key.kind == "sequence"})
     materialized = tuple(key.name for key in members if key.kind == "table" and made.tables[key.name].query)
@@ -165,7 +163,7 @@ def _without_schemas(dictionary: "Dictionary", gone: Collection[str]) -> "Dictio
     return made.changed(schemas=made.schemas.difference(gone), access=access)
 
 
-def _set_schema(dictionary: "Dictionary", statement: ddl.SetSchema) -> "Dictionary":
+def _set_schema(dictionary: Dictionary, statement: ddl.SetSchema) -> Dictionary:
     name, schema, access = statement.name, statement.schema, dictionary.access
     key = _moved_object(dictionary, statement)
     if key is None:
@@ -190,7 +188,7 @@ def moved_types(types: Mapping[str, SqlType], statement: ddl.SetSchema | ddl.Alt
     return {_in_schema(schema, name): replace(types[name], name=_in_schema(schema, name)) for name in names}
 
 
-def _moved_object(dictionary: "Dictionary", statement: ddl.SetSchema) -> ObjectKey | None:
+def _moved_object(dictionary: Dictionary, statement: ddl.SetSchema) -> ObjectKey | None:
     name = statement.name
     if statement.kind in ("type", "domain"):
         if name not in dictionary.types:
@@ -208,13 +206,13 @@ def _moved_object(dictionary: "Dictionary", statement: ddl.SetSchema) -> ObjectK
     return key
 
 
-def _require_database(dictionary: "Dictionary", name: str) -> ObjectKey:
+def _require_database(dictionary: Dictionary, name: str) -> ObjectKey:
     if name not in dictionary.databases:
         raise ProgrammingError(f'database "{name}" does not exist', sqlstate=sqlstate.INVALID_CATALOG_NAME)
     return ObjectKey("database", name)
 
 
-def _require_new_database(dictionary: "Dictionary", name: str, user: str) -> None:
+def _require_new_database(dictionary: Dictionary, name: str, user: str) -> None:
     if dictionary.access.role(user).attributes.isdisjoint(("superuser", "createdb")):
         raise denied("permission denied to create database")
     if SEPARATOR in name:
@@ -223,7 +221,7 @@ def _require_new_database(dictionary: "Dictionary", name: str, user: str) -> Non
         raise ProgrammingError(f'database "{name}" already exists', sqlstate=sqlstate.DUPLICATE_DATABASE)
 
 
-def _create_database(dictionary: "Dictionary", statement: ddl.CreateDatabase) -> "Dictionary":
+def _create_database(dictionary: Dictionary, statement: ddl.CreateDatabase) -> Dictionary:
     name, public = statement.name, stored_schema(statement.name, PUBLIC_SCHEMA)
     _require_new_database(dictionary, name, statement.role)
     keys = ObjectKey("database", name), ObjectKey("schema", public)
@@ -234,7 +232,7 @@ def _create_database(dictionary: "Dictionary", statement: ddl.CreateDatabase) ->
     )
 
 
-def _schemas_of(dictionary: "Dictionary", database: str, verb: str) -> list[str]:
+def _schemas_of(dictionary: Dictionary, database: str, verb: str) -> list[str]:
     """The schemas of a database, with pg_catalog and the name under which it keeps default privileges for all of them."""
     if not database:
         raise NotSupportedError(f"cannot {verb} the default database")
@@ -244,7 +242,7 @@ def _schemas_of(dictionary: "Dictionary", database: str, verb: str) -> list[str]
     ]
 
 
-def _alter_database(dictionary: "Dictionary", statement: ddl.AlterDatabase) -> "Dictionary":
+def _alter_database(dictionary: Dictionary, statement: ddl.AlterDatabase) -> Dictionary:
     name, new_name, setting = statement.name, statement.new_name, statement.setting
     dictionary.access.require_owner(statement.role, _require_database(dictionary, name))
     if new_name is not None:
@@ -257,7 +255,7 @@ def _alter_database(dictionary: "Dictionary", statement: ddl.AlterDatabase) -> "
     return dictionary.changed(databases=dictionary.databases.set(name, values))
 
 
-def _drop_database(dictionary: "Dictionary", statement: ddl.DropDatabase) -> "Dictionary":
+def _drop_database(dictionary: Dictionary, statement: ddl.DropDatabase) -> Dictionary:
     if statement.if_exists and statement.name not in dictionary.databases:
         return dictionary
     gone = _require_database(dictionary, statement.name)
@@ -272,7 +270,7 @@ def _drop_database(dictionary: "Dictionary", statement: ddl.DropDatabase) -> "Di
     )
 
 
-NAMESPACE_CHANGES: Final[dict[type[ddl.DdlStatement], Callable[["Dictionary", Any], "Dictionary"]]] = {
+NAMESPACE_CHANGES: Final[dict[type[ddl.DdlStatement], Callable[[Dictionary, Any], Dictionary]]] = {
     ddl.CreateSchema: _create_schema,
     ddl.AlterSchema: _rename_schema,
     ddl.DropSchema: _drop_schemas,

@@ -1,11 +1,8 @@
 """Applies DDL for types, sequences, views and comments to a dictionary."""
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.cascades import without_defaults_from, without_uses_of_type
 from exdbsql.schema.changes.object_renames import rename_sequence
@@ -22,6 +19,7 @@ from exdbsql.schema.changes.type_rules import (
 )
 from exdbsql.schema.changes.view_dependencies import with_replaced_view, without_views_naming
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.model.ddl_statements import (
     AlterSequence,
     CommentOn,
@@ -34,17 +32,16 @@ from exdbsql.schema.model.ddl_statements import (
     DropView,
     NoEffect,
 )
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.sequences import altered_sequence, made_sequence
 from exdbsql.schema.model.table import CommentKey, Sequence
 from exdbsql.schema.model.table_rules import require_new_relation
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.range_types import RangeType
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
-
-def create_type(dictionary: "Dictionary", stmt: CreateType) -> "Dictionary":
+def create_type(dictionary: Dictionary, stmt: CreateType) -> Dictionary:
     """The dictionary with the enum type."""
     made = stmt.type
     require_new_type(made.name, type_names(dictionary))
@@ -55,7 +52,7 @@ def create_type(dictionary: "Dictionary", stmt: CreateType) -> "Dictionary":
     return with_range_members(dictionary, made, stmt.role) if isinstance(made, RangeType) else dictionary
 
 
-def drop_types(dictionary: "Dictionary", stmt: DropType) -> "Dictionary":
+def drop_types(dictionary: Dictionary, stmt: DropType) -> Dictionary:
     """The dictionary without the enum types, which nothing may use unless CASCADE says so."""
     gone = [name for name in stmt.names if name in dictionary.types]
     for name in stmt.names:
@@ -77,7 +74,7 @@ def drop_types(dictionary: "Dictionary", stmt: DropType) -> "Dictionary":
     return dictionary.changed(types=dictionary.types.without(gone))
 
 
-def create_sequence(dictionary: "Dictionary", stmt: CreateSequence) -> "Dictionary":
+def create_sequence(dictionary: Dictionary, stmt: CreateSequence) -> Dictionary:
     """The dictionary with the sequence."""
     taken = dictionary.relation_names()
     if stmt.if_not_exists and stmt.name in taken:
@@ -88,7 +85,7 @@ def create_sequence(dictionary: "Dictionary", stmt: CreateSequence) -> "Dictiona
     return dictionary.changed(sequences=dictionary.sequences.set(made.name, made), next_table_id=made.id + 1)
 
 
-def alter_sequence(dictionary: "Dictionary", stmt: AlterSequence) -> "Dictionary":
+def alter_sequence(dictionary: Dictionary, stmt: AlterSequence) -> Dictionary:
     """The dictionary with the sequence changed; a new version even where only RESTART was said."""
     sequence = dictionary.sequences.get(stmt.name)
     if sequence is None:
@@ -101,7 +98,7 @@ def alter_sequence(dictionary: "Dictionary", stmt: AlterSequence) -> "Dictionary
     return dictionary.changed(sequences=dictionary.sequences.set(made.name, made))
 
 
-def _with_owner(dictionary: "Dictionary", sequence: Sequence, owner: tuple[str, ...] | None) -> Sequence:
+def _with_owner(dictionary: Dictionary, sequence: Sequence, owner: tuple[str, ...] | None) -> Sequence:
     if owner is None:
         return sequence
     if _is_identity(dictionary, sequence):
@@ -116,14 +113,14 @@ def _with_owner(dictionary: "Dictionary", sequence: Sequence, owner: tuple[str, 
     return replace(sequence, owned_by=(table, column))
 
 
-def _is_identity(dictionary: "Dictionary", sequence: Sequence) -> bool:
+def _is_identity(dictionary: Dictionary, sequence: Sequence) -> bool:
     if sequence.owned_by is None:
         return False
     table, column = sequence.owned_by
     return dictionary.tables[table].column(column).identity is not None
 
 
-def drop_sequences(dictionary: "Dictionary", stmt: DropSequence) -> "Dictionary":
+def drop_sequences(dictionary: Dictionary, stmt: DropSequence) -> Dictionary:
     """The dictionary without the sequences, which no column may use."""
     gone = {name for name in stmt.names if name in dictionary.sequences}
     _require_known(dictionary, set(stmt.names) - gone, "sequence", dictionary.sequences, stmt.if_exists)
@@ -139,7 +136,7 @@ def drop_sequences(dictionary: "Dictionary", stmt: DropSequence) -> "Dictionary"
     return dictionary.changed(sequences=dictionary.sequences.without(gone)) if gone else dictionary
 
 
-def create_view(dictionary: "Dictionary", stmt: CreateView) -> "Dictionary":
+def create_view(dictionary: Dictionary, stmt: CreateView) -> Dictionary:
     """The dictionary with the view; whether its query makes sense is for the layer above to say."""
     name = stmt.view.name
     if stmt.or_replace and name not in dictionary.views and name in dictionary.relation_names():
@@ -162,7 +159,7 @@ def create_view(dictionary: "Dictionary", stmt: CreateView) -> "Dictionary":
     return with_replaced_view(dictionary, made, name) if name in dictionary.views else made
 
 
-def drop_views(dictionary: "Dictionary", stmt: DropView) -> "Dictionary":
+def drop_views(dictionary: Dictionary, stmt: DropView) -> Dictionary:
     """The dictionary without the views, which no other may read unless CASCADE says so."""
     gone = {name for name in stmt.names if name in dictionary.views}
     _require_known(dictionary, set(stmt.names) - gone, "view", dictionary.views, stmt.if_exists)
@@ -174,29 +171,27 @@ def drop_views(dictionary: "Dictionary", stmt: DropView) -> "Dictionary":
     return dictionary.changed(views=dictionary.views.without(gone | readers)) if gone else dictionary
 
 
-def _require_known(
-    dictionary: "Dictionary", missing: set[str], what: str, known: Iterable[str], if_exists: bool
-) -> None:
+def _require_known(dictionary: Dictionary, missing: set[str], what: str, known: Iterable[str], if_exists: bool) -> None:
     for name in sorted(missing):
         if not if_exists or name in dictionary.relation_names():
             raise _missing(dictionary, name, what, known)
 
 
-def _missing(dictionary: "Dictionary", name: str, what: str, known: Iterable[str]) -> ProgrammingError:
+def _missing(dictionary: Dictionary, name: str, what: str, known: Iterable[str]) -> ProgrammingError:
     if name in dictionary.relation_names():
         return ProgrammingError(f'"{name}" is not a {what}', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
     message = f'{what} "{name}" does not exist'
     return ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_TABLE, hint=did_you_mean(name, known))
 
 
-def no_effect(dictionary: "Dictionary", stmt: NoEffect) -> "Dictionary":
+def no_effect(dictionary: Dictionary, stmt: NoEffect) -> Dictionary:
     """The same dictionary, if the relation that the statement names exists."""
     if stmt.relation is not None and stmt.relation not in dictionary.relation_names():
         raise _missing(dictionary, stmt.relation, "relation", dictionary.relation_names())
     return dictionary
 
 
-def comment_on(dictionary: "Dictionary", stmt: CommentOn) -> "Dictionary":
+def comment_on(dictionary: Dictionary, stmt: CommentOn) -> Dictionary:
     """The dictionary with the comment set, or taken away."""
     if not dictionary.has_object(stmt.key):
         refuse_system_relation(stmt.key.name, "a comment on")
@@ -209,7 +204,7 @@ def comment_on(dictionary: "Dictionary", stmt: CommentOn) -> "Dictionary":
     )
 
 
-def _nothing_to_comment(dictionary: "Dictionary", key: CommentKey) -> ProgrammingError:
+def _nothing_to_comment(dictionary: Dictionary, key: CommentKey) -> ProgrammingError:
     if key.part:
         name = key.name if key.name in dictionary.types else dictionary.table(key.name).name
         message = f'{key.kind.lower()} "{key.part}" of relation "{name}" does not exist'

@@ -1,10 +1,8 @@
 """Renames an index, a sequence or a view, and updates the references to it."""
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import check_name, did_you_mean
 from exdbsql.schema.changes.alter_renames import rename_constraint
 from exdbsql.schema.changes.comment_moves import moved_comments, renamed_comments
 from exdbsql.schema.changes.exclusion_changes import rename_exclusion
@@ -16,16 +14,16 @@ from exdbsql.schema.changes.view_dependencies import (
     with_renamed_constants,
 )
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import check_name, did_you_mean
 from exdbsql.schema.model.ddl_actions import RenameConstraint
 from exdbsql.schema.model.ddl_statements import AlterIndex, AlterSequence, AlterView
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import CommentKey, View
 from exdbsql.schema.model.table_rules import require_new_relation
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 
-def rename_index(dictionary: "Dictionary", stmt: AlterIndex) -> "Dictionary":
+def rename_index(dictionary: Dictionary, stmt: AlterIndex) -> Dictionary:
     """The dictionary with the index, or the constraint that it is of, called otherwise."""
     if (table := dictionary.table_of_key(stmt.name)) is not None:
         return rename_constraint(dictionary, table, RenameConstraint(stmt.name, stmt.new_name))
@@ -35,7 +33,7 @@ def rename_index(dictionary: "Dictionary", stmt: AlterIndex) -> "Dictionary":
     return made if made is dictionary else with_renamed_constants(made, stmt.name, stmt.new_name)
 
 
-def rename_view(dictionary: "Dictionary", stmt: AlterView) -> "Dictionary":
+def rename_view(dictionary: Dictionary, stmt: AlterView) -> Dictionary:
     """The dictionary with the view or its column renamed, also in the views that read it."""
     if stmt.column is not None and stmt.name in dictionary.views:
         return _rename_view_column(dictionary, dictionary.views[stmt.name], *stmt.column)
@@ -45,7 +43,7 @@ def rename_view(dictionary: "Dictionary", stmt: AlterView) -> "Dictionary":
     return with_adapted_views(dictionary, made, RelationChange(stmt.name, stmt.new_name))
 
 
-def _rename_view_column(dictionary: "Dictionary", view: View, old: str, new: str) -> "Dictionary":
+def _rename_view_column(dictionary: Dictionary, view: View, old: str, new: str) -> Dictionary:
     names = resolver().column_names(view.name, dictionary)
     if old not in names:
         raise ProgrammingError(f'column "{old}" does not exist', sqlstate=sqlstate.UNDEFINED_COLUMN)
@@ -59,7 +57,7 @@ def _rename_view_column(dictionary: "Dictionary", view: View, old: str, new: str
     return with_adapted_views(dictionary, made, RelationChange(view.name, view.name, {old: new}))
 
 
-def rename_sequence(dictionary: "Dictionary", stmt: AlterSequence) -> "Dictionary":
+def rename_sequence(dictionary: Dictionary, stmt: AlterSequence) -> Dictionary:
     """The dictionary with the sequence called otherwise, in defaults and views too."""
     made = _renamed(dictionary, stmt, "SEQUENCE")
     if made is dictionary or stmt.new_name is None:
@@ -67,7 +65,7 @@ def rename_sequence(dictionary: "Dictionary", stmt: AlterSequence) -> "Dictionar
     return with_renamed_constants(made, stmt.name, stmt.new_name)
 
 
-def _renamed(dictionary: "Dictionary", stmt: Any, kind: str) -> "Dictionary":
+def _renamed(dictionary: Dictionary, stmt: Any, kind: str) -> Dictionary:
     """The dictionary with an entry of one of its parts, and the comment on it, under another name."""
     part = {"INDEX": "indexes", "VIEW": "views", "SEQUENCE": "sequences"}[kind]
     holders = getattr(dictionary, part)

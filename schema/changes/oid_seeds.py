@@ -6,18 +6,16 @@
 """
 
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.stored_names import bare_name, split_name
+from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.delta import sharing_oid
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.oids import Oids, SeedKey, relations_of, seed_term
 from exdbsql.schema.model.parts import changed_entries, parts_of
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.domain_types import Domain
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 _Place = tuple[str, str, int]
 """The schema and own name of an object, and its position among the overloads of that name."""
@@ -26,7 +24,7 @@ _Lister = Callable[[Oids, str, Any, Any], _Objects]
 _NO_PLACE: Final = "", "", 0
 
 
-def with_seeds(before: "Dictionary", made: "Dictionary", statement: DdlStatement) -> "Dictionary":
+def with_seeds(before: Dictionary, made: Dictionary, statement: DdlStatement) -> Dictionary:
     """`made`, which the statement has derived from `before`, with current seeds."""
     if made.oids is not before.oids:  # The statement has run others.
         made = replace(made, oids=before.oids)
@@ -50,7 +48,7 @@ def with_seeds(before: "Dictionary", made: "Dictionary", statement: DdlStatement
     return made
 
 
-def _listed(listed: _Lister, dictionary: "Dictionary", entries: list[tuple[str, Any, Any]]) -> dict[SeedKey, _Place]:
+def _listed(listed: _Lister, dictionary: Dictionary, entries: list[tuple[str, Any, Any]]) -> dict[SeedKey, _Place]:
     oid_of = dictionary.oid_of
     return dict(one for part, key, value in entries if value is not None for one in listed(oid_of, part, key, value))
 
@@ -102,14 +100,14 @@ def _former_keys(removed: dict[SeedKey, _Place], added: dict[SeedKey, _Place]) -
     return found
 
 
-def _edited(dictionary: "Dictionary", seeds: dict[SeedKey, str]) -> "Dictionary":
+def _edited(dictionary: Dictionary, seeds: dict[SeedKey, str]) -> Dictionary:
     """A seed that equals the name needs no entry."""
     written = [(key, seed) for key, seed in seeds.items() if seed != key.name]
     dropped = [key for key, seed in seeds.items() if seed == key.name and key in dictionary.oids]
     return replace(dictionary, oids=dictionary.oids.edited(written, dropped)) if written or dropped else dictionary
 
 
-def _is_taken(dictionary: "Dictionary", key: SeedKey) -> bool:
+def _is_taken(dictionary: Dictionary, key: SeedKey) -> bool:
     """Only relations are numerous enough to test for different seeds that have one hash."""
     if key.kind == "class":
         return sharing_oid(dictionary, key.name) is not None

@@ -1,16 +1,12 @@
 """ALTER TABLE on a sequence, an index or a view, and ALTER INDEX on other relations, which PostgreSQL allows."""
 
-from typing import TYPE_CHECKING
-
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_actions import RenameColumn, RenameTable, SetDefault, StorageSetting
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.sequences import SequenceOptions
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
-
-def for_actual_kind(dictionary: "Dictionary", statement: ddl.DdlStatement) -> ddl.DdlStatement:
+def for_actual_kind(dictionary: Dictionary, statement: ddl.DdlStatement) -> ddl.DdlStatement:
     """The equivalent statement for the kind of relation that `statement` names, or `statement` itself."""
     if type(statement) is ddl.AlterIndex:
         if statement.options or dictionary.kind_of_relation(statement.name) in ("INDEX", "CONSTRAINT"):
@@ -33,7 +29,7 @@ def for_actual_kind(dictionary: "Dictionary", statement: ddl.DdlStatement) -> dd
     return statement
 
 
-def _rename(dictionary: "Dictionary", name: str, new_name: str, role: str) -> ddl.DdlStatement:
+def _rename(dictionary: Dictionary, name: str, new_name: str, role: str) -> ddl.DdlStatement:
     match dictionary.kind_of_relation(name):
         case "TABLE":
             return ddl.AlterTable(name, (RenameTable(new_name),), role=role)

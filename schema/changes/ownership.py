@@ -5,12 +5,10 @@ change of owner takes effect in log order.
 """
 
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, bare_name, schema_of, split_name, stored_schema
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.lexer.stored_names import SYSTEM_SCHEMAS, bare_name, schema_of, split_name, stored_schema
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import (
     DATABASE,
@@ -34,15 +32,14 @@ from exdbsql.schema.model.ddl_actions import (
     RenameTable,
     SetFiring,
 )
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.search_path import missing_schema
 from exdbsql.schema.model.table import ForeignKey, IndexDef, UniqueKey
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 
-def relation_key(dictionary: "Dictionary", name: str) -> ObjectKey | None:
+def relation_key(dictionary: Dictionary, name: str) -> ObjectKey | None:
     """The object that determines a relation's owner. For an index that is its table."""
     kind = dictionary.kind_of_relation(name).lower()
     if kind == "index":
@@ -53,7 +50,7 @@ def relation_key(dictionary: "Dictionary", name: str) -> ObjectKey | None:
     return None if table is None else ObjectKey("table", table.name)
 
 
-def members_of(dictionary: "Dictionary", schemas: Iterable[str]) -> list[ObjectKey]:
+def members_of(dictionary: Dictionary, schemas: Iterable[str]) -> list[ObjectKey]:
     """The tables, sequences, views and types in the schemas, sorted."""
     entries = dictionary.dependents(*(("schema", name) for name in schemas))
     return sorted(
@@ -61,7 +58,7 @@ def members_of(dictionary: "Dictionary", schemas: Iterable[str]) -> list[ObjectK
     )
 
 
-def authorize_ddl(dictionary: "Dictionary", statement: ddl.DdlStatement, *, may_add_relations: bool = False) -> None:
+def authorize_ddl(dictionary: Dictionary, statement: ddl.DdlStatement, *, may_add_relations: bool = False) -> None:
     """Raise 42501 unless the statement's role may execute it. Objects that do not exist are left to the statement."""
     if isinstance(
         statement, ddl.RoutineStatement | ddl.TriggerStatement | ddl.ExtensionStatement | ddl.ObjectStatement
@@ -95,7 +92,7 @@ def authorize_ddl(dictionary: "Dictionary", statement: ddl.DdlStatement, *, may_
             access.require(user, ObjectKey("table", parent), "REFERENCES")
 
 
-def adds_relation(dictionary: "Dictionary", statement: ddl.AlterTable) -> bool:
+def adds_relation(dictionary: Dictionary, statement: ddl.AlterTable) -> bool:
     """Whether ALTER TABLE creates a sequence or an index in the schema of a permanent table."""
     table = dictionary.tables.get(statement.name)
     if table is None or table.is_temporary:
@@ -112,13 +109,13 @@ def adds_relation(dictionary: "Dictionary", statement: ddl.AlterTable) -> bool:
     return any(map(adds, statement.actions))
 
 
-def _switches_keys(dictionary: "Dictionary", statement: ddl.AlterTable) -> bool:
+def _switches_keys(dictionary: Dictionary, statement: ddl.AlterTable) -> bool:
     table = dictionary.tables.get(statement.name)
     names_all = any(isinstance(action, SetFiring) and action.includes_keys for action in statement.actions)
     return names_all and table is not None and bool(table.foreign_keys or dictionary.referencing(table.name))
 
 
-def require_schema(dictionary: "Dictionary", name: str) -> ObjectKey:
+def require_schema(dictionary: Dictionary, name: str) -> ObjectKey:
     """The key of a schema that exists and is no system schema."""
     if bare_name(name) in SYSTEM_SCHEMAS:
         raise denied(f"permission denied for schema {name}")
@@ -139,7 +136,7 @@ def _created(statement: ddl.DdlStatement) -> list[str]:
     return []
 
 
-def _altered(dictionary: "Dictionary", statement: ddl.DdlStatement) -> list[ObjectKey | None]:
+def _altered(dictionary: Dictionary, statement: ddl.DdlStatement) -> list[ObjectKey | None]:
     """The objects that the role must own. A kind of statement that is not listed needs the owner of the database."""
     names: tuple[str, ...]
     is_type = isinstance(statement, (ddl.AlterType, ddl.DropType))
@@ -195,7 +192,7 @@ def _referenced(statement: ddl.DdlStatement) -> list[str]:
     ]
 
 
-def with_owners(before: "Dictionary", made: "Dictionary", statement: ddl.DdlStatement) -> "Dictionary":
+def with_owners(before: Dictionary, made: Dictionary, statement: ddl.DdlStatement) -> Dictionary:
     """`made`, with lists for new objects, moved lists for renamed ones, and none for dropped ones."""
     access, options = made.access, made.access.view_options
     if access is INITIAL_ACCESS and not isinstance(statement, ddl.CreateView):
@@ -237,7 +234,7 @@ def with_owners(before: "Dictionary", made: "Dictionary", statement: ddl.DdlStat
     return made if new == access else replace(made, access=new)
 
 
-def _changed_objects(before: "Dictionary", made: "Dictionary") -> Iterator[tuple[ObjectKey | None, ObjectKey | None]]:
+def _changed_objects(before: Dictionary, made: Dictionary) -> Iterator[tuple[ObjectKey | None, ObjectKey | None]]:
     """The old and new key of each changed object that has an owner. Tables come first."""
     for kind, pairs in (("table", changed_tables(before, made)), ("sequence", changed_sequences(before, made))):
         for old, new in pairs:

@@ -4,15 +4,15 @@ from typing import TYPE_CHECKING
 
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_actions import AttachPartition, DetachPartition
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_changes import has_partitioned_tables
 from exdbsql.schema.model.partition_members import table_of_index
 
 if TYPE_CHECKING:
     from exdbsql.schema.changes.partitions.steps import Steps
-    from exdbsql.schema.model.dictionary import Dictionary
 
 
-def partition_steps(dictionary: "Dictionary", statement: ddl.DdlStatement) -> "Steps | None":
+def partition_steps(dictionary: Dictionary, statement: ddl.DdlStatement) -> "Steps | None":
     """The applied steps of a statement on a partition tree. None for any other statement, and for a step."""
     if statement.is_step or not _names_tree(dictionary, statement):
         return None
@@ -21,7 +21,7 @@ def partition_steps(dictionary: "Dictionary", statement: ddl.DdlStatement) -> "S
     return steps_of(dictionary, statement)
 
 
-def with_followed_partitions(before: "Dictionary", made: "Dictionary", statement: ddl.DdlStatement) -> "Dictionary":
+def with_followed_partitions(before: Dictionary, made: Dictionary, statement: ddl.DdlStatement) -> Dictionary:
     """See `with_consistent_trees`."""
     if not has_partitioned_tables(made):
         return made
@@ -30,7 +30,7 @@ def with_followed_partitions(before: "Dictionary", made: "Dictionary", statement
     return with_consistent_trees(before, made, statement)
 
 
-def _names_tree(dictionary: "Dictionary", statement: ddl.DdlStatement) -> bool:
+def _names_tree(dictionary: Dictionary, statement: ddl.DdlStatement) -> bool:
     match statement:
         case ddl.CreatePartition() | ddl.AttachIndex():
             return True

@@ -1,28 +1,26 @@
 """Applies the statements of row-level security. Only the owner of the table may run them."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.stored_names import bare_name, is_temporary_name
 from exdbsql.schema.changes.policy_entries import find_policy, security_of, with_policy, with_security
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import PUBLIC, schema_key
 from exdbsql.schema.model.ddl_actions import SetRowSecurity
 from exdbsql.schema.model.dependencies import textual_terms
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.policies import Policy, RoleKeyword, RowSecurity, policy_query
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.model.table import Table
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 
-def set_row_security(dictionary: "Dictionary", table: Table, action: SetRowSecurity) -> "Dictionary":
+def set_row_security(dictionary: Dictionary, table: Table, action: SetRowSecurity) -> Dictionary:
     """The dictionary after ENABLE, DISABLE, FORCE or NO FORCE ROW LEVEL SECURITY."""
     old = security_of(dictionary, table.name)
     is_enabled = old.is_enabled if action.is_enabled is None else action.is_enabled
@@ -30,13 +28,13 @@ def set_row_security(dictionary: "Dictionary", table: Table, action: SetRowSecur
     return with_security(dictionary, table.name, RowSecurity(is_enabled, is_forced, old.policies))
 
 
-def _require_table(dictionary: "Dictionary", name: str) -> None:
+def _require_table(dictionary: Dictionary, name: str) -> None:
     is_other = name not in dictionary.tables and name in dictionary.relation_names()
     if is_other or dictionary.table(name).query is not None:
         raise ProgrammingError(f'"{bare_name(name)}" is not a table', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
 
 
-def _existing(dictionary: "Dictionary", statement: ddl.PolicyStatement) -> Policy:
+def _existing(dictionary: Dictionary, statement: ddl.PolicyStatement) -> Policy:
     _require_table(dictionary, statement.relation)
     if (found := find_policy(dictionary, statement.relation, statement.name)) is None:
         message = f'policy "{statement.name}" for table "{bare_name(statement.relation)}" does not exist'
@@ -44,13 +42,13 @@ def _existing(dictionary: "Dictionary", statement: ddl.PolicyStatement) -> Polic
     return found
 
 
-def _require_new(dictionary: "Dictionary", table: str, name: str) -> None:
+def _require_new(dictionary: Dictionary, table: str, name: str) -> None:
     if find_policy(dictionary, table, name) is not None:
         message = f'policy "{name}" for table "{bare_name(table)}" already exists'
         raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_OBJECT)
 
 
-def _create(dictionary: "Dictionary", statement: ddl.CreatePolicy) -> "Dictionary":
+def _create(dictionary: Dictionary, statement: ddl.CreatePolicy) -> Dictionary:
     _require_table(dictionary, statement.relation)
     policy = Policy(statement.name, statement.relation, statement.command, statement.is_permissive)
     policy = _with_clauses(dictionary, policy, statement)
@@ -58,7 +56,7 @@ def _create(dictionary: "Dictionary", statement: ddl.CreatePolicy) -> "Dictionar
     return with_policy(dictionary, policy, policy)
 
 
-def _alter(dictionary: "Dictionary", statement: ddl.AlterPolicy) -> "Dictionary":
+def _alter(dictionary: Dictionary, statement: ddl.AlterPolicy) -> Dictionary:
     old = _existing(dictionary, statement)
     if statement.new_name is None:
         return with_policy(dictionary, old, _with_clauses(dictionary, old, statement))
@@ -66,7 +64,7 @@ def _alter(dictionary: "Dictionary", statement: ddl.AlterPolicy) -> "Dictionary"
     return with_policy(dictionary, old, replace(old, name=statement.new_name))
 
 
-def _with_clauses(dictionary: "Dictionary", old: Policy, statement: ddl.CreatePolicy | ddl.AlterPolicy) -> Policy:
+def _with_clauses(dictionary: Dictionary, old: Policy, statement: ddl.CreatePolicy | ddl.AlterPolicy) -> Policy:
     _, using, check = statement.clauses
     if check and old.command in ("SELECT", "DELETE"):
         raise ProgrammingError("WITH CHECK cannot be applied to SELECT or DELETE", sqlstate=sqlstate.SYNTAX_ERROR)
@@ -88,7 +86,7 @@ def _with_clauses(dictionary: "Dictionary", old: Policy, statement: ddl.CreatePo
     return new
 
 
-def _roles(dictionary: "Dictionary", statement: ddl.CreatePolicy | ddl.AlterPolicy) -> tuple[str, ...]:
+def _roles(dictionary: Dictionary, statement: ddl.CreatePolicy | ddl.AlterPolicy) -> tuple[str, ...]:
     """A list of definitions runs without a session and has no roles, so there they need not exist."""
     session_user = statement.session_user
     keywords = {RoleKeyword.CURRENT_USER: statement.role, RoleKeyword.SESSION_USER: session_user or statement.role}
@@ -98,18 +96,18 @@ def _roles(dictionary: "Dictionary", statement: ddl.CreatePolicy | ddl.AlterPoli
     return tuple(dictionary.access.role(name).name if session_user else name for name in names)
 
 
-def _drop(dictionary: "Dictionary", statement: ddl.DropPolicy) -> "Dictionary":
+def _drop(dictionary: Dictionary, statement: ddl.DropPolicy) -> Dictionary:
     if statement.if_exists and find_policy(dictionary, statement.relation, statement.name) is None:
         return dictionary
     return with_policy(dictionary, _existing(dictionary, statement), None)
 
 
-def _comment(dictionary: "Dictionary", statement: ddl.CommentOnPolicy) -> "Dictionary":
+def _comment(dictionary: Dictionary, statement: ddl.CommentOnPolicy) -> Dictionary:
     old = _existing(dictionary, statement)
     return with_policy(dictionary, old, replace(old, comment=statement.text))
 
 
-POLICY_CHANGES: Final[dict[type[ddl.DdlStatement], Callable[["Dictionary", Any], "Dictionary"]]] = {
+POLICY_CHANGES: Final[dict[type[ddl.DdlStatement], Callable[[Dictionary, Any], Dictionary]]] = {
     ddl.CreatePolicy: _create,
     ddl.AlterPolicy: _alter,
     ddl.DropPolicy: _drop,

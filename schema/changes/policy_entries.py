@@ -1,27 +1,24 @@
 """Reads and replaces the row-level security of one table."""
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING
 
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.stored_names import split_name
+from exdbsql.schema.lexer.stored_names import split_name
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.policies import NO_ROW_SECURITY, Policy, RowSecurity
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 
-def security_of(dictionary: "Dictionary", table: str) -> RowSecurity:
+def security_of(dictionary: Dictionary, table: str) -> RowSecurity:
     """The switches and policies of any table."""
     return dictionary.policies.get(table, NO_ROW_SECURITY)
 
 
-def find_policy(dictionary: "Dictionary", table: str, name: str) -> Policy | None:
+def find_policy(dictionary: Dictionary, table: str, name: str) -> Policy | None:
     """The policy of this name, or None."""
     return next((one for one in security_of(dictionary, table).policies if one.name == name), None)
 
 
-def with_security(dictionary: "Dictionary", table: str, security: RowSecurity) -> "Dictionary":
+def with_security(dictionary: Dictionary, table: str, security: RowSecurity) -> Dictionary:
     """The dictionary with a table's new entry, or the same one if nothing changes."""
     if security == security_of(dictionary, table):
         return dictionary
@@ -31,7 +28,7 @@ def with_security(dictionary: "Dictionary", table: str, security: RowSecurity) -
     )
 
 
-def with_policy(dictionary: "Dictionary", old: Policy, new: Policy | None) -> "Dictionary":
+def with_policy(dictionary: Dictionary, old: Policy, new: Policy | None) -> Dictionary:
     """The dictionary with `new` in the place of the policy that has the name of `old`, if there is one."""
     security = security_of(dictionary, old.relation)
     kept = filter(None, [new, *(one for one in security.policies if one.name != old.name)])
@@ -40,7 +37,7 @@ def with_policy(dictionary: "Dictionary", old: Policy, new: Policy | None) -> "D
     )
 
 
-def policies_naming(dictionary: "Dictionary", roles: Iterable[str]) -> list[Policy]:
+def policies_naming(dictionary: Dictionary, roles: Iterable[str]) -> list[Policy]:
     """The policies that name one of the roles after TO."""
     wanted = set(roles)
     tables = sorted({table for role in wanted for table in dictionary.structure.keys(("role", role), "policies")})
@@ -48,8 +45,8 @@ def policies_naming(dictionary: "Dictionary", roles: Iterable[str]) -> list[Poli
 
 
 def with_policy_roles(
-    dictionary: "Dictionary", new_names: Mapping[str, str | None], database: str | None = None
-) -> "Dictionary":
+    dictionary: Dictionary, new_names: Mapping[str, str | None], database: str | None = None
+) -> Dictionary:
     """The dictionary with roles renamed in policies, or removed for None. A policy goes with its last role."""
     for old in policies_naming(dictionary, new_names):
         if database in (None, split_name(old.relation)[0]):

@@ -5,33 +5,30 @@ name in a subquery. Policies follow all other changes like triggers (:mod:`exdbs
 """
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.changes.policy_entries import with_policy
 from exdbsql.schema.changes.routine_drops import require_unused, without_uses
 from exdbsql.schema.changes.routine_uses import Use, entries_with
 from exdbsql.schema.changes.view_dependencies import RelationChange, resolver
 from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.changed_objects import changed_tables
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.policies import Policy, policy_query
 from exdbsql.schema.model.queries import parse_stored_query, read_relations
 from exdbsql.schema.model.references import replaced
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import walk
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
-
 
 def with_adapted_policies(
-    before: "Dictionary", after: "Dictionary", statement: ddl.DdlStatement, *, cascade: bool
-) -> "Dictionary":
+    before: Dictionary, after: Dictionary, statement: ddl.DdlStatement, *, cascade: bool
+) -> Dictionary:
     """`after`, whose policies mean what they did in `before`. Raises 2BP01 or 0A000 if one prevents the statement."""
     pairs = [(old, new) for old, new in changed_tables(before, after) if old is not None]
     made = replace(after, policies=after.policies.without(old.name for old, new in pairs if new is None))
@@ -50,7 +47,7 @@ def with_adapted_policies(
     return made
 
 
-def _view_changes(before: "Dictionary", statement: ddl.DdlStatement) -> Iterator[RelationChange]:
+def _view_changes(before: Dictionary, statement: ddl.DdlStatement) -> Iterator[RelationChange]:
     match statement:
         case ddl.AlterView(name, new_name, column=column) if name in before.views:
             yield RelationChange(name, new_name, dict([column] if column else []))
@@ -58,21 +55,21 @@ def _view_changes(before: "Dictionary", statement: ddl.DdlStatement) -> Iterator
             yield RelationChange(view.name, view.name)
 
 
-def _readers(dictionary: "Dictionary", relation: str) -> list[Policy]:
+def _readers(dictionary: Dictionary, relation: str) -> list[Policy]:
     """The policies of the tables that have one which reads a relation."""
     entries = entries_with(dictionary, ("columns", relation))
     return [one for part, _, security in entries if part == "policies" for one in security.policies]
 
 
-def used_columns(dictionary: "Dictionary", policy: Policy, relation: str) -> set[str]:
+def used_columns(dictionary: Dictionary, policy: Policy, relation: str) -> set[str]:
     """The columns of a relation that a policy names."""
     queries = (policy_query(policy.relation, text) for text in (policy.using, policy.check) if text)
     return {name for query in queries for name in resolver().used_columns(query, dictionary, relation)}
 
 
 def _after_lost_columns(
-    before: "Dictionary", made: "Dictionary", old: Table, new: Table, statement: ddl.DdlStatement, *, cascade: bool
-) -> "Dictionary":
+    before: Dictionary, made: Dictionary, old: Table, new: Table, statement: ddl.DdlStatement, *, cascade: bool
+) -> Dictionary:
     steps = statement.actions if isinstance(statement, ddl.AlterTable) and statement.name == old.name else ()
     retyped = {step.name for step in steps if isinstance(step, actions.SetType) and not step.only_trims}
     dropped = {step.name for step in steps if isinstance(step, actions.DropColumn)}
@@ -88,7 +85,7 @@ def _after_lost_columns(
     return made
 
 
-def _adapted(policy: Policy, text: str, before: "Dictionary", after: "Dictionary", change: RelationChange) -> str:
+def _adapted(policy: Policy, text: str, before: Dictionary, after: Dictionary, change: RelationChange) -> str:
     query = policy_query(policy.relation, text)
     read = read_relations(query)
     goes_with_another = any(

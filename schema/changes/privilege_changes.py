@@ -2,20 +2,9 @@
 
 from collections.abc import Sequence
 from itertools import product
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.manifests import listing
-from exdbsql.schema.base.notices import Notice
-from exdbsql.schema.base.stored_names import (
-    PUBLIC_SCHEMA,
-    SYSTEM_SCHEMAS,
-    bare_name,
-    split_name,
-    stored_schema,
-)
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
 from exdbsql.schema.changes.policy_entries import with_policy_roles
@@ -25,6 +14,15 @@ from exdbsql.schema.changes.routine_entries import routines_in
 from exdbsql.schema.changes.schema_objects import object_key
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.extensions.manifests import listing
+from exdbsql.schema.lexer.identifiers import did_you_mean
+from exdbsql.schema.lexer.stored_names import (
+    PUBLIC_SCHEMA,
+    SYSTEM_SCHEMAS,
+    bare_name,
+    split_name,
+    stored_schema,
+)
 from exdbsql.schema.model import access_actions as actions
 from exdbsql.schema.model.access import (
     DATABASE,
@@ -54,13 +52,12 @@ from exdbsql.schema.model.ddl_statements import (
     DropType,
     DropView,
 )
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.large_objects import missing_object
 from exdbsql.schema.model.routine_lookup import find_routine, matching
 from exdbsql.schema.model.schema_objects import PARTS
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
-
+from exdbsql.schema.notices import Notice
+from exdbsql.schema.structures.copies import replace
 
 _ROUTINE_WORDS: Final = {
     "function": ("function", "aggregate"),
@@ -70,7 +67,7 @@ _ROUTINE_WORDS: Final = {
 """The kinds of routines that a word of GRANT covers."""
 
 
-def change_access(dictionary: "Dictionary", statement: AccessChange) -> "tuple[Dictionary, list[str]]":
+def change_access(dictionary: Dictionary, statement: AccessChange) -> tuple[Dictionary, list[str]]:
     """The dictionary after the statement, or the same one if nothing changes, and the notices for the client."""
     changes = _Changes(dictionary, statement.role, statement.database)
     changes.apply(statement.action)
@@ -91,7 +88,7 @@ def _trusted_language(name: str) -> str:
 
 
 class _Changes(RoleChanges):
-    def __init__(self, dictionary: "Dictionary", user: str, database: str) -> None:
+    def __init__(self, dictionary: Dictionary, user: str, database: str) -> None:
         super().__init__(dictionary, user)
         self._database = database
 

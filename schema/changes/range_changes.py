@@ -4,10 +4,8 @@ As in PostgreSQL, the constructors are functions of their own. They keep their n
 """
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.stored_names import bare_name, schema_of, sibling_name
 from exdbsql.schema.changes.extension_uses import duplicate_function
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.changes.routine_drops import without_routines
@@ -16,13 +14,12 @@ from exdbsql.schema.changes.routine_renames import with_same_calls
 from exdbsql.schema.changes.routine_rules import support_result
 from exdbsql.schema.changes.type_rules import require_new_type, type_names
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.stored_names import bare_name, schema_of, sibling_name
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routine_lookup import difference_function
 from exdbsql.schema.model.routine_types import user_type_text
 from exdbsql.schema.model.routines import Argument, Routine
 from exdbsql.schema.types.range_types import RangeType
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 
 def _constructors(made: RangeType) -> Iterator[Routine]:
@@ -42,7 +39,7 @@ def _constructors(made: RangeType) -> Iterator[Routine]:
         )  # fmt: skip
 
 
-def with_range_members(dictionary: "Dictionary", made: RangeType, role: str) -> "Dictionary":
+def with_range_members(dictionary: Dictionary, made: RangeType, role: str) -> Dictionary:
     """Complete a dictionary that has just got a range type."""
     _check_difference(dictionary, made, role)
     dictionary.access.require(role, require_schema(dictionary, schema_of(made.partner_name)), "CREATE")
@@ -56,7 +53,7 @@ def with_range_members(dictionary: "Dictionary", made: RangeType, role: str) -> 
     return dictionary
 
 
-def _check_difference(dictionary: "Dictionary", made: RangeType, role: str) -> None:
+def _check_difference(dictionary: Dictionary, made: RangeType, role: str) -> None:
     if (name := made.difference) is None:
         return
     function, bound = difference_function(dictionary, made), str(made.subtype)
@@ -72,7 +69,7 @@ def _check_difference(dictionary: "Dictionary", made: RangeType, role: str) -> N
         dictionary.access.require(role, function.key, "EXECUTE")
 
 
-def with_multiranges(dictionary: "Dictionary", names: Sequence[str]) -> tuple[str, ...]:
+def with_multiranges(dictionary: Dictionary, names: Sequence[str]) -> tuple[str, ...]:
     """The types that DROP TYPE drops for some names. A multirange type goes only with its range type (2BP01)."""
     ranges = [one for one in map(dictionary.types.get, names) if isinstance(one, RangeType)]
     for one in ranges:
@@ -83,7 +80,7 @@ def with_multiranges(dictionary: "Dictionary", names: Sequence[str]) -> tuple[st
     return tuple(dict.fromkeys([*names, *(one.partner_name for one in ranges)]))
 
 
-def without_constructors(dictionary: "Dictionary", types: Sequence[str], *, cascade: bool) -> "Dictionary":
+def without_constructors(dictionary: Dictionary, types: Sequence[str], *, cascade: bool) -> Dictionary:
     """The dictionary without the constructors of some types."""
     names = sorted(name for one in types for name in dictionary.structure.keys(("type", one), "routines"))
     found = (one for name in names for one in dictionary.routines[name] if one.is_constructor)

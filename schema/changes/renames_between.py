@@ -6,20 +6,18 @@ its definition.
 
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
-from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.changes.view_dependencies import RelationChange, Renames, in_reading_order, resolver
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table, View
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.persistent_map import PersistentMap
 
 T = TypeVar("T")
 
 
-def renames_between(before: "Dictionary", after: "Dictionary") -> Renames:
+def renames_between(before: Dictionary, after: Dictionary) -> Renames:
     """The renames that lead from `before` to `after`."""
     found = Renames()
     for old in _changed(before.tables, after.tables):
@@ -45,7 +43,7 @@ def renames_between(before: "Dictionary", after: "Dictionary") -> Renames:
     return found
 
 
-def _columns(dictionary: "Dictionary", table: Table) -> dict[object, str]:
+def _columns(dictionary: Dictionary, table: Table) -> dict[object, str]:
     return dict(zip(dictionary.column_ids_of(table), table.column_names, strict=True))
 
 
@@ -54,7 +52,7 @@ def _changed(objects: PersistentMap[str, T], others: PersistentMap[str, T]) -> l
     return [objects[name] for name in objects.changed_keys(others) if name in objects]
 
 
-def _view_change(old: View, before: "Dictionary", after: "Dictionary", renames: Renames) -> RelationChange | None:
+def _view_change(old: View, before: Dictionary, after: Dictionary, renames: Renames) -> RelationChange | None:
     added = [one for one in _changed(after.views, before.views) if one.name not in before.views]
     candidates = [after.views[old.name]] if old.name in after.views else added
     with suppress(DataError, NotSupportedError, ProgrammingError):

@@ -1,18 +1,15 @@
 """Applies statements on roles and membership, with the rules of PostgreSQL 15."""
 
 from itertools import product
-from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.changes.policy_entries import policies_naming, with_policy_roles
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model.access import ATTRIBUTES, PUBLIC, SUPERUSER, Acl, Grant, ObjectKey, Role, denied
 from exdbsql.schema.model.access_actions import ConfigureRole, DefineRole, DropRoles, GrantRoles, RenameRole
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.structures.persistent_map import PersistentMap
 
 
 def with_role_replaced(grants: frozenset[Grant], old: str, new: str) -> frozenset[Grant]:
@@ -42,7 +39,7 @@ class RoleChanges:
         notices: messages for the client.
     """
 
-    def __init__(self, dictionary: "Dictionary", user: str) -> None:
+    def __init__(self, dictionary: Dictionary, user: str) -> None:
         self.dictionary = dictionary
         self.access = dictionary.access
         self.user = user

@@ -1,11 +1,8 @@
 """Applies CREATE, ALTER, DROP and COMMENT for routines. Each function checks its own privileges."""
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, schema_of, split_name, stored_name
 from exdbsql.schema.changes.extension_uses import duplicate_function, replaces_member
 from exdbsql.schema.changes.ownership import new_acl, require_schema
 from exdbsql.schema.changes.routine_drops import without_routines
@@ -13,19 +10,19 @@ from exdbsql.schema.changes.routine_entries import current, with_routines
 from exdbsql.schema.changes.routine_renames import with_renamed_routines, with_same_calls
 from exdbsql.schema.changes.routine_rules import check_replacement, completed
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, schema_of, split_name, stored_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import INITIAL_ACCESS, denied, schema_key
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routine_lookup import find_routine, matching, support_functions
 from exdbsql.schema.model.routine_types import shown_type
 from exdbsql.schema.model.routines import INVALID_DEFINITION, Routine, RoutineName
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 DUPLICATE_FUNCTION = "42723"
 
 
-def _require_create(dictionary: "Dictionary", name: str, role: str) -> None:
+def _require_create(dictionary: Dictionary, name: str, role: str) -> None:
     if split_name(name)[1] != TEMPORARY_SCHEMA:
         dictionary.access.require(role, require_schema(dictionary, schema_of(name)), "CREATE")
 
@@ -42,7 +39,7 @@ def _with_settings(routine: Routine, changes: Iterable[ddl.SettingChange]) -> Ro
     return replace(routine, settings=tuple(settings.items()))
 
 
-def _check_options(dictionary: "Dictionary", routine: Routine, role: str, *, sets_leakproof: bool) -> None:
+def _check_options(dictionary: Dictionary, routine: Routine, role: str, *, sets_leakproof: bool) -> None:
     if sets_leakproof and not dictionary.access.is_superuser(role):
         raise denied("only superuser can define a leakproof function")
     if routine.rows and not routine.returns_set:
@@ -50,7 +47,7 @@ def _check_options(dictionary: "Dictionary", routine: Routine, role: str, *, set
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
 
 
-def create_routine(dictionary: "Dictionary", statement: ddl.CreateRoutine) -> "Dictionary":
+def create_routine(dictionary: Dictionary, statement: ddl.CreateRoutine) -> Dictionary:
     """The dictionary with the routine. Its body is not checked."""
     access, role = dictionary.access, statement.role
     _require_create(dictionary, statement.routine.name, role)
@@ -78,7 +75,7 @@ def create_routine(dictionary: "Dictionary", statement: ddl.CreateRoutine) -> "D
     return with_same_calls(dictionary, made, routine)
 
 
-def _owned(dictionary: "Dictionary", name: RoutineName, role: str, *, or_schema: bool = False) -> Routine:
+def _owned(dictionary: Dictionary, name: RoutineName, role: str, *, or_schema: bool = False) -> Routine:
     routine, access = find_routine(dictionary, name), dictionary.access
     access.require(role, schema_key(routine.name), "USAGE")
     if not (or_schema and access.owns(role, schema_key(routine.name))):
@@ -99,7 +96,7 @@ def _refuse_aggregate(routine: Routine, hint: str | None = None) -> None:
         raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE, hint=hint)
 
 
-def alter_routine(dictionary: "Dictionary", statement: ddl.AlterRoutine) -> "Dictionary":
+def alter_routine(dictionary: Dictionary, statement: ddl.AlterRoutine) -> Dictionary:
     """The dictionary with other options of a routine, or with another name or schema."""
     old, options = _owned(dictionary, statement.target, statement.role), statement.options
     if statement.schema is not None:
@@ -120,7 +117,7 @@ def alter_routine(dictionary: "Dictionary", statement: ddl.AlterRoutine) -> "Dic
     return with_routines(dictionary, {old: new})
 
 
-def _renamed(dictionary: "Dictionary", old: Routine, name: str, role: str) -> "Dictionary":
+def _renamed(dictionary: Dictionary, old: Routine, name: str, role: str) -> Dictionary:
     _require_create(dictionary, name, role)
     new = replace(old, name=name)
     if current(dictionary, new) is not None or replaces_member(dictionary, new):
@@ -130,7 +127,7 @@ def _renamed(dictionary: "Dictionary", old: Routine, name: str, role: str) -> "D
     return with_renamed_routines(dictionary, {old: name})
 
 
-def drop_routines(dictionary: "Dictionary", statement: ddl.DropRoutine) -> "Dictionary":
+def drop_routines(dictionary: Dictionary, statement: ddl.DropRoutine) -> Dictionary:
     """The dictionary without the routines. Only CASCADE drops what depends on them."""
     names = [name for name in statement.names if not statement.if_exists or matching(dictionary, name)]
     gone = [_owned(dictionary, name, statement.role, or_schema=True) for name in names]
@@ -139,7 +136,7 @@ def drop_routines(dictionary: "Dictionary", statement: ddl.DropRoutine) -> "Dict
     return without_routines(dictionary, gone, cascade=statement.cascade)
 
 
-def comment_on_routine(dictionary: "Dictionary", statement: ddl.CommentOnRoutine) -> "Dictionary":
+def comment_on_routine(dictionary: Dictionary, statement: ddl.CommentOnRoutine) -> Dictionary:
     """The dictionary with the comment set or removed."""
     old = _owned(dictionary, statement.target, statement.role)
     return with_routines(dictionary, {old: replace(old, comment=statement.text)})

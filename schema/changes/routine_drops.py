@@ -1,10 +1,8 @@
 """Drops routines together with what depends on them, or raises 2BP01."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
 from exdbsql.schema.changes.policy_entries import with_policy
 from exdbsql.schema.changes.routine_entries import current, with_routines, with_triggers
 from exdbsql.schema.changes.routine_uses import Use, all_uses, described, uses_of
@@ -12,16 +10,15 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import ROUTINE_KINDS, ObjectKey
 from exdbsql.schema.model.ddl_actions import AlterAction, DropColumn, DropConstraint, SetDefault
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.policies import Policy
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.domain_types import Domain
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
-
-def without_routines(dictionary: "Dictionary", routines: Iterable[Routine], *, cascade: bool) -> "Dictionary":
+def without_routines(dictionary: Dictionary, routines: Iterable[Routine], *, cascade: bool) -> Dictionary:
     """The dictionary without those of the routines that it has."""
     gone = list(dict.fromkeys(filter(None, (current(dictionary, one) for one in routines))))
     if not gone:
@@ -36,7 +33,7 @@ def without_routines(dictionary: "Dictionary", routines: Iterable[Routine], *, c
     return with_routines(dictionary, dict.fromkeys(filter(None, (current(dictionary, one) for one in gone))))
 
 
-def without_owned_routines(dictionary: "Dictionary", owned: Collection[ObjectKey], *, cascade: bool) -> "Dictionary":
+def without_owned_routines(dictionary: Dictionary, owned: Collection[ObjectKey], *, cascade: bool) -> Dictionary:
     """The first step of DROP OWNED. The objects that it drops later do not keep a routine."""
     names = dict.fromkeys(key.stored_name for key in owned if key.kind in ROUTINE_KINDS)
     gone = [one for name in names for one in dictionary.routines[name] if one.key in owned]
@@ -57,7 +54,7 @@ def _holder(use: Use) -> str:
     )
 
 
-def require_unused(dictionary: "Dictionary", uses: Mapping[str, Sequence[Use]]) -> None:
+def require_unused(dictionary: Dictionary, uses: Mapping[str, Sequence[Use]]) -> None:
     """Raise 2BP01 if there is a use. The keys describe the dropped objects."""
     lines = [f"{described(dictionary, use)} depends on {what}" for what, of in uses.items() for use in of]
     if lines:
@@ -71,7 +68,7 @@ def require_unused(dictionary: "Dictionary", uses: Mapping[str, Sequence[Use]]) 
         )
 
 
-def without_uses(dictionary: "Dictionary", uses: Iterable[Use]) -> "Dictionary":
+def without_uses(dictionary: Dictionary, uses: Iterable[Use]) -> Dictionary:
     """The dictionary after CASCADE. An object may have gone with an earlier one."""
     for use in uses:
         owner = use.owner
@@ -88,7 +85,7 @@ def without_uses(dictionary: "Dictionary", uses: Iterable[Use]) -> "Dictionary":
     return dictionary
 
 
-def _removal(dictionary: "Dictionary", use: Use) -> ddl.DdlStatement | None:
+def _removal(dictionary: Dictionary, use: Use) -> ddl.DdlStatement | None:
     name, member = use.owner.name, use.member
     if use.place == "domain check":
         if not isinstance(old := dictionary.types.get(name), Domain):

@@ -1,28 +1,25 @@
 """Reads and replaces single routines and triggers, which a dictionary keeps in groups."""
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING
 
-from exdbsql.schema.base.copies import replace
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.triggers import Trigger
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 
-def current(dictionary: "Dictionary", routine: Routine) -> Routine | None:
+def current(dictionary: Dictionary, routine: Routine) -> Routine | None:
     """The routine of a dictionary that has the same name and input types."""
     return next((one for one in dictionary.routines.get(routine.name, ()) if one.signature == routine.signature), None)
 
 
-def routines_in(dictionary: "Dictionary", schemas: Iterable[str]) -> list[Routine]:
+def routines_in(dictionary: Dictionary, schemas: Iterable[str]) -> list[Routine]:
     """The routines of the schemas, by name."""
     names = sorted(name for schema in schemas for name in dictionary.structure.keys(("schema", schema), "routines"))
     return [one for name in names for one in dictionary.routines[name]]
 
 
-def with_routines(dictionary: "Dictionary", changes: Mapping[Routine, Routine | None]) -> "Dictionary":
+def with_routines(dictionary: Dictionary, changes: Mapping[Routine, Routine | None]) -> Dictionary:
     """The dictionary with routines replaced, or dropped for None. Their owners and privileges follow."""
     names = {one.name for pair in changes.items() for one in pair if one is not None}
     overloads: dict[str, list[Routine]] = {name: [] for name in sorted(names)}
@@ -41,7 +38,7 @@ def with_routines(dictionary: "Dictionary", changes: Mapping[Routine, Routine | 
     return dictionary.changed(routines=routines, access=access)
 
 
-def with_triggers(dictionary: "Dictionary", relation: str, triggers: Iterable[Trigger]) -> "Dictionary":
+def with_triggers(dictionary: Dictionary, relation: str, triggers: Iterable[Trigger]) -> Dictionary:
     """The dictionary in which a relation has these triggers, or the same one if it has them already."""
     ordered, known = tuple(sorted(triggers, key=lambda one: one.name)), dictionary.triggers
     if ordered == known.get(relation, ()):

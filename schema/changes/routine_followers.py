@@ -2,11 +2,8 @@
 
 from collections.abc import Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import is_temporary_name
 from exdbsql.schema.changes.column_mentions import Mention, mentions
 from exdbsql.schema.changes.policy_followers import with_adapted_policies
 from exdbsql.schema.changes.routine_drops import require_unused, without_uses
@@ -14,9 +11,12 @@ from exdbsql.schema.changes.routine_renames import with_followed_names, with_val
 from exdbsql.schema.changes.routine_uses import Use, database_of, described, entries_with
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import is_temporary_name
 from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import value_of
 from exdbsql.schema.model.references import code_references, replaced
 from exdbsql.schema.model.routine_types import user_type_name
@@ -24,12 +24,10 @@ from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.stored_texts import CODE_PARTS, StoredText, texts_of, with_texts
 from exdbsql.schema.model.table import Table
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 
-def with_followers(before: "Dictionary", after: "Dictionary", statement: ddl.DdlStatement) -> "Dictionary":
+def with_followers(before: Dictionary, after: Dictionary, statement: ddl.DdlStatement) -> Dictionary:
     """`after`, in which routines and triggers have followed the statement. Raises 2BP01 if they prevent it."""
     if not (after.routines or after.triggers or after.policies):
         return after
@@ -61,7 +59,7 @@ def with_followers(before: "Dictionary", after: "Dictionary", statement: ddl.Ddl
     return replace(made, version=after.version)
 
 
-def _require_valid_texts(before: "Dictionary", made: "Dictionary") -> None:
+def _require_valid_texts(before: Dictionary, made: Dictionary) -> None:
     """Raise 0A000 if a changed relation or type breaks a body or a condition in a way that no rewriting has mended."""
     parts = [(getattr(before, part), getattr(made, part)) for part in ("tables", "views", "types")]
     changed = [name for old, new in parts for name in old.changed_keys(new) if name in old and name in new]
@@ -75,7 +73,7 @@ def _require_valid_texts(before: "Dictionary", made: "Dictionary") -> None:
                 raise NotSupportedError(message, detail=error.message, hint="Drop the dependent object first.")
 
 
-def _binding_error(dictionary: "Dictionary", text: StoredText) -> Error | None:
+def _binding_error(dictionary: Dictionary, text: StoredText) -> Error | None:
     try:
         resolver().called_routines(text, dictionary)
     except Error as error:
@@ -83,16 +81,16 @@ def _binding_error(dictionary: "Dictionary", text: StoredText) -> Error | None:
     return None
 
 
-def _applies(before: "Dictionary", name: str, owner: Any) -> bool:
+def _applies(before: Dictionary, name: str, owner: Any) -> bool:
     """A permanent routine never means a temporary relation, even if it has the same name."""
     return not isinstance(owner, Routine) or owner.is_temporary or not is_temporary_name(name)
 
 
-def _names(before: "Dictionary", text: StoredText) -> Names:
+def _names(before: Dictionary, text: StoredText) -> Names:
     return Names(before, STORED_PATH._replace(database=database_of(text)))
 
 
-def _after_drop(before: "Dictionary", made: "Dictionary", kind: str, name: str, *, cascade: bool) -> "Dictionary":
+def _after_drop(before: Dictionary, made: Dictionary, kind: str, name: str, *, cascade: bool) -> Dictionary:
     if name in made.triggers:
         made = made.changed(triggers=made.triggers.without((name,)))
     by_type, by_text = [], []
@@ -109,8 +107,8 @@ def _after_drop(before: "Dictionary", made: "Dictionary", kind: str, name: str, 
 
 
 def _after_column_changes(
-    before: "Dictionary", made: "Dictionary", old: Table, new: Table, statement: ddl.DdlStatement, *, cascade: bool
-) -> "Dictionary":
+    before: Dictionary, made: Dictionary, old: Table, new: Table, statement: ddl.DdlStatement, *, cascade: bool
+) -> Dictionary:
     steps = statement.actions if isinstance(statement, ddl.AlterTable) and statement.name == old.name else ()
     for step in steps:
         if isinstance(step, actions.RenameColumn):
@@ -131,7 +129,7 @@ def _after_column_changes(
     return made
 
 
-def _column_uses(before: "Dictionary", made: "Dictionary", relation: str, column: str) -> Iterator[Use]:
+def _column_uses(before: Dictionary, made: Dictionary, relation: str, column: str) -> Iterator[Use]:
     yield from (Use(one) for one in made.triggers.get(relation, ()) if column in one.columns)
     for part, _, value in entries_with(made, ("columns", relation), ("type", relation)):
         for text in texts_of(part, value) if part in ("routines", "triggers") else ():
@@ -139,13 +137,13 @@ def _column_uses(before: "Dictionary", made: "Dictionary", relation: str, column
                 yield Use(text.owner)
 
 
-def _mentions(before: "Dictionary", text: StoredText, relation: str, column: str) -> list[Mention]:
+def _mentions(before: Dictionary, text: StoredText, relation: str, column: str) -> list[Mention]:
     return (
         list(mentions(_names(before, text), text, relation, column)) if _applies(before, relation, text.owner) else []
     )
 
 
-def _with_renamed_column(before: "Dictionary", made: "Dictionary", relation: str, old: str, new: str) -> "Dictionary":
+def _with_renamed_column(before: Dictionary, made: Dictionary, relation: str, old: str, new: str) -> Dictionary:
     for part, key, value in entries_with(made, ("columns", relation), ("type", relation)):
         if part == "triggers":
             value = tuple(replace(one, columns=tuple(new if c == old else c for c in one.columns)) for one in value)
@@ -154,7 +152,7 @@ def _with_renamed_column(before: "Dictionary", made: "Dictionary", relation: str
     return made
 
 
-def _renamed(before: "Dictionary", relation: str, old: str, new: str, text: StoredText) -> str:
+def _renamed(before: Dictionary, relation: str, old: str, new: str, text: StoredText) -> str:
     found = _mentions(before, text, relation, old)
     is_captured = text.place == "body" and any(not one.is_label for one in _mentions(before, text, relation, new))
     if is_captured or not all(one.is_certain for one in found):

@@ -3,18 +3,18 @@
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name
 from exdbsql.schema.changes.composite_changes import refreshed
 from exdbsql.schema.changes.routine_entries import with_routines
 from exdbsql.schema.changes.routine_uses import Use, call_name, called, database_of, described, entries_with
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name
 from exdbsql.schema.model.ddl_statements import AlterDomain
 from exdbsql.schema.model.dependencies import routine_constant_term
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import value_of, with_entries
 from exdbsql.schema.model.queries import table_nodes
 from exdbsql.schema.model.references import code_references, references_in, replaced
@@ -24,14 +24,12 @@ from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names, SearchPath
 from exdbsql.schema.model.stored_calls import implied_label, trees
 from exdbsql.schema.model.stored_texts import Rewrite, StoredText, with_texts
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import find_all, walk
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
-
-def with_values(dictionary: "Dictionary", part: str, key: Any, value: Any) -> "Dictionary":
+def with_values(dictionary: Dictionary, part: str, key: Any, value: Any) -> Dictionary:
     """The dictionary in which an entry has a new value. Routines keep their order, and columns follow their domain."""
     old = value_of(dictionary, part, key)
     if value == old:
@@ -43,13 +41,13 @@ def with_values(dictionary: "Dictionary", part: str, key: Any, value: Any) -> "D
     return dictionary.changed(**with_entries(dictionary, {(part, key): value}))
 
 
-def _with_callers(dictionary: "Dictionary", names: Collection[str], rewrite: Rewrite) -> "Dictionary":
+def _with_callers(dictionary: Dictionary, names: Collection[str], rewrite: Rewrite) -> Dictionary:
     for part, key, _ in entries_with(dictionary, *(("routine", name) for name in names)):
         dictionary = with_values(dictionary, part, key, with_texts(part, value_of(dictionary, part, key), rewrite))
     return dictionary
 
 
-def with_renamed_routines(dictionary: "Dictionary", renamed: Mapping[Routine, str]) -> "Dictionary":
+def with_renamed_routines(dictionary: Dictionary, renamed: Mapping[Routine, str]) -> Dictionary:
     """The dictionary in which routines have other stored names, in everything that uses them too."""
     names = {one.name for one in renamed}
 
@@ -86,7 +84,7 @@ def with_renamed_routines(dictionary: "Dictionary", renamed: Mapping[Routine, st
     return with_routines(made, {one: replace(one, name=new_names[one.key]) for one in found})
 
 
-def _with_constants(dictionary: "Dictionary", renamed: Mapping[Routine, str], text: StoredText) -> str:
+def _with_constants(dictionary: Dictionary, renamed: Mapping[Routine, str], text: StoredText) -> str:
     """A text whose regproc and regprocedure constants follow their routines."""
     names, edits = Names(dictionary, SearchPath(database_of(text), (PUBLIC_SCHEMA,))), {}
     for constant in (one for one in references_in(text.text) if one.kind == "routine"):
@@ -97,7 +95,7 @@ def _with_constants(dictionary: "Dictionary", renamed: Mapping[Routine, str], te
     return replaced(text.text, edits)
 
 
-def _with_support(dictionary: "Dictionary", routine: Routine, renamed: Mapping[Routine, str]) -> Routine:
+def _with_support(dictionary: Dictionary, routine: Routine, renamed: Mapping[Routine, str]) -> Routine:
     fields: dict[str, Any] = {
         field: renamed[one] for field, one in support_functions(dictionary, routine).items() if one in renamed
     }
@@ -106,13 +104,13 @@ def _with_support(dictionary: "Dictionary", routine: Routine, renamed: Mapping[R
     return replace(routine, aggregation=replace(routine.aggregation, **fields)) if routine.aggregation else routine
 
 
-def _unclear(dictionary: "Dictionary", text: StoredText, what: str) -> NotSupportedError:
+def _unclear(dictionary: Dictionary, text: StoredText, what: str) -> NotSupportedError:
     user = described(dictionary, Use(text.owner, text.place, text.member))
     message = f"{what}, because it would change a call in {user}"
     return NotSupportedError(message, hint="Define that object again, with arguments of the exact types.")
 
 
-def with_same_calls(before: "Dictionary", made: "Dictionary", routine: Routine) -> "Dictionary":
+def with_same_calls(before: Dictionary, made: Dictionary, routine: Routine) -> Dictionary:
     """`made`, whose stored calls a new overload does not capture. Calls of built-in functions get their schema.
 
     Raises:
@@ -133,8 +131,8 @@ def with_same_calls(before: "Dictionary", made: "Dictionary", routine: Routine) 
 
 
 def with_followed_names(
-    before: "Dictionary", made: "Dictionary", relations: Mapping[str, str], types: Mapping[str, str]
-) -> "Dictionary":
+    before: Dictionary, made: Dictionary, relations: Mapping[str, str], types: Mapping[str, str]
+) -> Dictionary:
     """`made`, whose routines and triggers use the new stored names of relations and types."""
     renamed = {**relations, **types}
 

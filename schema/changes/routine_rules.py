@@ -1,13 +1,11 @@
 """PostgreSQL's rules for the definition of a routine, and for its replacement."""
 
-from typing import TYPE_CHECKING
-
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routine_lookup import resolved_type, support_calls, support_functions
 from exdbsql.schema.model.routine_types import (
     COMPATIBLE_POLYMORPHIC,
@@ -20,10 +18,8 @@ from exdbsql.schema.model.routine_types import (
     user_type_name,
 )
 from exdbsql.schema.model.routines import INVALID_DEFINITION, Aggregation, Operation, Routine
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.type_names import parse_type
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 _ANY = quote_name("any")
 
@@ -33,7 +29,7 @@ def invalid(message: str, detail: str | None = None, hint: str | None = None) ->
     return ProgrammingError(message, sqlstate=INVALID_DEFINITION, detail=detail, hint=hint)
 
 
-def completed(routine: Routine, dictionary: "Dictionary") -> Routine:
+def completed(routine: Routine, dictionary: Dictionary) -> Routine:
     """A parsed routine with its actual types and its result, if it is valid."""
     arguments = tuple(replace(one, type=resolved_type(dictionary, one.type)) for one in routine.arguments)
     routine = replace(routine, arguments=arguments)
@@ -51,7 +47,7 @@ def completed(routine: Routine, dictionary: "Dictionary") -> Routine:
     return _completed_aggregate(replace(routine, aggregation=options), options, dictionary)
 
 
-def _completed_operator(routine: Routine, options: Operation, dictionary: "Dictionary") -> Routine:
+def _completed_operator(routine: Routine, options: Operation, dictionary: Dictionary) -> Routine:
     name, types = support_calls(routine)["function"]
     function = support_functions(dictionary, routine).get("function")
     if name in dictionary.routines and (function is None or function.signature != routine.signature):
@@ -70,7 +66,7 @@ def _completed_operator(routine: Routine, options: Operation, dictionary: "Dicti
     return replace(routine, result=result)
 
 
-def _completed_aggregate(routine: Routine, options: Aggregation, dictionary: "Dictionary") -> Routine:
+def _completed_aggregate(routine: Routine, options: Aggregation, dictionary: Dictionary) -> Routine:
     state, inputs = options.state_type, [one.type for one in routine.inputs]
     if state.strip('"') in PSEUDO_TYPES and state not in POLYMORPHIC:
         raise invalid(f"aggregate transition data type cannot be {state}")
@@ -95,7 +91,7 @@ def _completed_aggregate(routine: Routine, options: Aggregation, dictionary: "Di
     return replace(routine, result=results.get("final", state))
 
 
-def support_result(dictionary: "Dictionary", function: Routine | None, name: str, types: tuple[str, ...]) -> str:
+def support_result(dictionary: Dictionary, function: Routine | None, name: str, types: tuple[str, ...]) -> str:
     """The result type of a function of an aggregate. `function` is None for a built-in one."""
     if function is not None and function.returns_set:
         raise ProgrammingError(f"function {function} returns a set", sqlstate=sqlstate.DATATYPE_MISMATCH)

@@ -1,12 +1,13 @@
 """Finds the objects that use a routine. The binder decides which overload a stored call means."""
 
 from collections.abc import Collection, Iterator
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import Error
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, split_name
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entry_wire import key_to_wire
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.parts import value_of
@@ -17,9 +18,6 @@ from exdbsql.schema.model.stored_calls import Call, calls_in
 from exdbsql.schema.model.stored_texts import StoredText, texts_of
 from exdbsql.schema.model.triggers import Trigger
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
-
 
 class Use(NamedTuple):
     """An object, or a part of one as in `StoredText`, that depends on something."""
@@ -29,7 +27,7 @@ class Use(NamedTuple):
     member: str = ""
 
 
-def described(dictionary: "Dictionary", use: Use) -> str:
+def described(dictionary: Dictionary, use: Use) -> str:
     """The dependent object as PostgreSQL's messages name it."""
     owner, place, member = use
     if isinstance(owner, Routine):
@@ -50,7 +48,7 @@ def described(dictionary: "Dictionary", use: Use) -> str:
     }[place]
 
 
-def entries_with(dictionary: "Dictionary", *terms: Term) -> list[tuple[str, Any, Any]]:
+def entries_with(dictionary: Dictionary, *terms: Term) -> list[tuple[str, Any, Any]]:
     """The part, key and value of the entries that have any of the terms, in an order that all nodes share."""
     found = sorted(dictionary.dependents(*terms), key=lambda entry: (entry[0], key_to_wire(*entry)))
     return [(part, key, value_of(dictionary, part, key)) for part, key in found]
@@ -66,7 +64,7 @@ def call_name(stored: str) -> str:
     return f"{PUBLIC_SCHEMA}." * resolver().is_built_in_function(bare_name(stored)) + quote_name(stored)
 
 
-def called(dictionary: "Dictionary", text: StoredText, names: Collection[str]) -> dict[Call, list[Routine]]:
+def called(dictionary: Dictionary, text: StoredText, names: Collection[str]) -> dict[Call, list[Routine]]:
     """For each call of one of the names, the routines that it may mean. The list is empty for a built-in function.
 
     If the text cannot be bound, every overload that takes that number of arguments counts.
@@ -84,14 +82,14 @@ def called(dictionary: "Dictionary", text: StoredText, names: Collection[str]) -
     return found
 
 
-def _bound_calls(dictionary: "Dictionary", text: StoredText) -> dict[int, Routine] | None:
+def _bound_calls(dictionary: Dictionary, text: StoredText) -> dict[int, Routine] | None:
     try:
         return resolver().called_routines(text, dictionary)
     except Error:
         return None
 
 
-def uses_of(dictionary: "Dictionary", routine: Routine) -> Iterator[Use]:
+def uses_of(dictionary: Dictionary, routine: Routine) -> Iterator[Use]:
     """The objects that depend on a routine directly."""
     for part, _, value in entries_with(dictionary, ("routine", routine.name)):
         if part == "triggers" and not routine.inputs:
@@ -106,7 +104,7 @@ def uses_of(dictionary: "Dictionary", routine: Routine) -> Iterator[Use]:
                 yield Use(text.owner) if is_whole else Use(text.owner, text.place, text.member)
 
 
-def all_uses(dictionary: "Dictionary", routines: Collection[Routine]) -> list[Use]:
+def all_uses(dictionary: Dictionary, routines: Collection[Routine]) -> list[Use]:
     """The objects that depend on the routines, directly or through other routines."""
     seen, found = set(routines), [use for one in routines for use in uses_of(dictionary, one)]
     for use in found:

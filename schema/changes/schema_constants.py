@@ -1,25 +1,21 @@
 """Lets constants such as ``'app'::regnamespace`` in stored definitions follow the new name of their schema."""
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from exdbsql.schema.base.identifiers import quote_name, quote_text
-from exdbsql.schema.base.stored_names import bare_name, split_name
-from exdbsql.schema.base.tokens import scan
+from exdbsql.schema.lexer.identifiers import quote_name, quote_text, split_identifiers
+from exdbsql.schema.lexer.stored_names import bare_name, split_name
+from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.model.dependencies import SCHEMA_CONSTANTS
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import value_of, with_entries
 from exdbsql.schema.model.references import replaced, string_elements
-from exdbsql.schema.model.search_path import split_identifiers
 from exdbsql.schema.model.stored_calls import trees
 from exdbsql.schema.model.stored_texts import CODE_PARTS, StoredText, texts_of, with_texts
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import find_all
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
-
-def with_renamed_constants(dictionary: "Dictionary", schema: str, new_name: str) -> "Dictionary":
+def with_renamed_constants(dictionary: Dictionary, schema: str, new_name: str) -> Dictionary:
     """Both names are stored names. As in PostgreSQL, a constant holds the schema itself and not its name."""
 
     def renamed(stored: StoredText) -> str:

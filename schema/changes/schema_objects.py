@@ -1,22 +1,20 @@
 """Applies CREATE, ALTER, COMMENT and DROP for collations and statistics objects. Each function checks its privileges."""
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.stored_names import bare_name, is_temporary_name, schema_of, split_name, stored_name
 from exdbsql.schema.changes import collation_changes
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.changes.statistics_changes import check_statistics
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, schema_of, split_name, stored_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey, initial_acl, schema_key
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import value_of, with_entries
 from exdbsql.schema.model.schema_objects import PARTS, Collation
 from exdbsql.schema.types.collations import is_collation
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 
 def described_object(kind: str, name: str) -> str:
@@ -24,14 +22,14 @@ def described_object(kind: str, name: str) -> str:
     return f'{"statistics object" if kind == "statistics" else kind} "{bare_name(name)}"'
 
 
-def object_key(dictionary: "Dictionary", kind: str, name: str) -> ObjectKey:
+def object_key(dictionary: Dictionary, kind: str, name: str) -> ObjectKey:
     """The key of an object that exists (42704)."""
     if value_of(dictionary, PARTS[kind], name) is None:
         raise ProgrammingError(f"{described_object(kind, name)} does not exist", sqlstate=sqlstate.UNDEFINED_OBJECT)
     return ObjectKey(kind, name)
 
 
-def _require_new(dictionary: "Dictionary", kind: str, name: str, role: str) -> None:
+def _require_new(dictionary: Dictionary, kind: str, name: str, role: str) -> None:
     if is_temporary_name(name):
         raise NotSupportedError(f"{described_object(kind, name)} is not supported in a temporary schema")
     dictionary.access.require(role, require_schema(dictionary, schema_of(name)), "CREATE")
@@ -41,7 +39,7 @@ def _require_new(dictionary: "Dictionary", kind: str, name: str, role: str) -> N
         raise NotSupportedError(f'a collation named like the built-in one "{bare_name(name)}" is not supported')
 
 
-def _create(dictionary: "Dictionary", statement: ddl.CreateObject) -> "Dictionary":
+def _create(dictionary: Dictionary, statement: ddl.CreateObject) -> Dictionary:
     kind, made, role = statement.kind, statement.definition, statement.role
     if statement.if_not_exists and value_of(dictionary, PARTS[kind], made.name) is not None:
         return dictionary
@@ -55,7 +53,7 @@ def _create(dictionary: "Dictionary", statement: ddl.CreateObject) -> "Dictionar
     return dictionary.changed(**with_entries(dictionary, entries))
 
 
-def _alter(dictionary: "Dictionary", statement: ddl.AlterObject) -> "Dictionary":
+def _alter(dictionary: Dictionary, statement: ddl.AlterObject) -> Dictionary:
     kind, name = statement.kind, statement.name
     if (old := value_of(dictionary, PARTS[kind], name)) is None and statement.if_exists:
         return dictionary
@@ -67,7 +65,7 @@ def _alter(dictionary: "Dictionary", statement: ddl.AlterObject) -> "Dictionary"
     return dictionary if new == old else dictionary.changed(**with_entries(dictionary, {(PARTS[kind], name): new}))
 
 
-def _renamed(dictionary: "Dictionary", kind: str, name: str, new_name: str) -> "Dictionary":
+def _renamed(dictionary: Dictionary, kind: str, name: str, new_name: str) -> Dictionary:
     part, key = PARTS[kind], ObjectKey(kind, name)
     entries = {
         (part, name): None,
@@ -79,7 +77,7 @@ def _renamed(dictionary: "Dictionary", kind: str, name: str, new_name: str) -> "
     return collation_changes.with_renamed_uses(made, name, new_name) if kind == "collation" else made
 
 
-def with_moved_objects(dictionary: "Dictionary", schemas: Mapping[str, str]) -> "Dictionary":
+def with_moved_objects(dictionary: Dictionary, schemas: Mapping[str, str]) -> Dictionary:
     """The dictionary in which the objects of some schemas have the stored names for the new names of these."""
     for kind, part in PARTS.items():
         for old, new in sorted(schemas.items()):
@@ -89,7 +87,7 @@ def with_moved_objects(dictionary: "Dictionary", schemas: Mapping[str, str]) -> 
     return dictionary
 
 
-def _drop(dictionary: "Dictionary", statement: ddl.DropObject) -> "Dictionary":
+def _drop(dictionary: Dictionary, statement: ddl.DropObject) -> Dictionary:
     kind, access, made = statement.kind, dictionary.access, dictionary
     for name in dict.fromkeys(statement.names):
         if statement.if_exists and value_of(dictionary, PARTS[kind], name) is None:
@@ -103,7 +101,7 @@ def _drop(dictionary: "Dictionary", statement: ddl.DropObject) -> "Dictionary":
     return made
 
 
-OBJECT_CHANGES: Final[dict[type[ddl.DdlStatement], Callable[["Dictionary", Any], "Dictionary"]]] = {
+OBJECT_CHANGES: Final[dict[type[ddl.DdlStatement], Callable[[Dictionary, Any], Dictionary]]] = {
     ddl.CreateObject: _create,
     ddl.AlterObject: _alter,
     ddl.DropObject: _drop,

@@ -1,27 +1,25 @@
 """Checks new statistics objects, and makes them follow their tables."""
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.stored_names import is_temporary_name
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import is_temporary_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.collate_clauses import collate_clauses
 from exdbsql.schema.model.ddl_actions import DropColumn, RenameColumn
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import check_expression, referenced_columns, with_renamed_columns
 from exdbsql.schema.model.parts import Entry, with_entries
 from exdbsql.schema.model.references import code_references
 from exdbsql.schema.model.schema_objects import ExtendedStatistics
 from exdbsql.schema.model.stored_texts import StoredText
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_expression
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 _MAX_KEYS: Final = 8
 
@@ -32,7 +30,7 @@ def key_column(key: str) -> str | None:
     return node.parts[-1] if isinstance(node, nodes.ColumnRef) else None
 
 
-def check_statistics(dictionary: "Dictionary", made: ExtendedStatistics, role: str) -> None:
+def check_statistics(dictionary: Dictionary, made: ExtendedStatistics, role: str) -> None:
     """Raise an error unless a role may create this object."""
     if is_temporary_name(made.table):
         raise NotSupportedError("statistics on a temporary table are not supported")
@@ -64,7 +62,7 @@ def check_statistics(dictionary: "Dictionary", made: ExtendedStatistics, role: s
         )
 
 
-def with_current_statistics(before: "Dictionary", made: "Dictionary", statement: ddl.DdlStatement) -> "Dictionary":
+def with_current_statistics(before: Dictionary, made: Dictionary, statement: ddl.DdlStatement) -> Dictionary:
     """`made`, whose statistics objects follow renames. An object is dropped with its table or any of its columns."""
     entries: dict[Entry, Any] = {}
     for old, new in changed_tables(before, made) if made.statistics else ():

@@ -1,31 +1,28 @@
 """Applies CREATE TABLE and DROP TABLE to a dictionary."""
 
 from collections.abc import Collection, Container
-from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import combined_name, did_you_mean, quote_name, quote_text
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.exclusion_changes import add_exclusion
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys, without_foreign_keys
 from exdbsql.schema.changes.type_rules import require_no_such_type, require_types
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import combined_name, did_you_mean, quote_name, quote_text
 from exdbsql.schema.model.ddl_statements import CreateTable, DropTable
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_references import keys_to_rows
 from exdbsql.schema.model.references import referenced_relations
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.sequences import SequenceOptions, made_sequence
 from exdbsql.schema.model.table import Sequence, Table
 from exdbsql.schema.model.table_rules import complete_table, require_new_relation
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.structures.persistent_map import PersistentMap
+from exdbsql.schema.versioning.overrides import overridable
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
-
-def create_table(dictionary: "Dictionary", stmt: CreateTable) -> "Dictionary":
+def create_table(dictionary: Dictionary, stmt: CreateTable) -> Dictionary:
     """The dictionary with the table and the sequences of its columns."""
     taken = dictionary.relation_names()
     if stmt.if_not_exists and stmt.table.name in taken:
@@ -67,7 +64,7 @@ def with_own_sequence(
     return table, sequence
 
 
-def drop_tables(dictionary: "Dictionary", stmt: DropTable) -> "Dictionary":
+def drop_tables(dictionary: Dictionary, stmt: DropTable) -> Dictionary:
     """The dictionary without the tables, their indexes, and the sequences that their columns own."""
     gone = {name for name in stmt.names if name in dictionary.tables}
     for name in stmt.names:
@@ -92,7 +89,7 @@ def drop_tables(dictionary: "Dictionary", stmt: DropTable) -> "Dictionary":
     )
 
 
-def _require_may_be_missing(dictionary: "Dictionary", name: str, if_exists: bool) -> None:
+def _require_may_be_missing(dictionary: Dictionary, name: str, if_exists: bool) -> None:
     if name in dictionary.relation_names():
         found = dictionary.kind_of_relation(name)
         hint = f"Use DROP {found} to remove it." if found != "CONSTRAINT" else None
@@ -104,7 +101,7 @@ def _require_may_be_missing(dictionary: "Dictionary", name: str, if_exists: bool
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_TABLE, hint=hint)
 
 
-def _references(dictionary: "Dictionary", gone: set[str]) -> dict[str, list[str]]:
+def _references(dictionary: Dictionary, gone: set[str]) -> dict[str, list[str]]:
     """By table that stays, the foreign keys that reference one that goes."""
     found: dict[str, list[str]] = {}
     for parent in sorted(gone):
@@ -114,7 +111,7 @@ def _references(dictionary: "Dictionary", gone: set[str]) -> dict[str, list[str]
     return found
 
 
-def views_reading(dictionary: "Dictionary", relations: set[str]) -> set[str]:
+def views_reading(dictionary: Dictionary, relations: set[str]) -> set[str]:
     """The views that read one of the relations, directly or through other views."""
     found: set[str] = set()
     todo = list(relations)
@@ -126,13 +123,13 @@ def views_reading(dictionary: "Dictionary", relations: set[str]) -> set[str]:
 
 
 @overridable
-def views_naming(dictionary: "Dictionary", relation: str) -> set[str]:
+def views_naming(dictionary: Dictionary, relation: str) -> set[str]:
     """The views that name a relation in a constant such as ``'t'::regclass``."""
     candidates = dictionary.references.keys(("name", relation), "views")
     return {one for one in candidates if relation in referenced_relations(dictionary.views[one].query)}
 
 
-def dependent_views(dictionary: "Dictionary", relations: set[str]) -> set[str]:
+def dependent_views(dictionary: Dictionary, relations: set[str]) -> set[str]:
     """Like `views_reading`, with those of `views_naming`."""
     found: set[str] = set()
     todo = list(relations)
@@ -156,7 +153,7 @@ def _require_unused(gone: set[str], references: dict[str, list[str]], views: set
         )
 
 
-def sequence_users(dictionary: "Dictionary", names: Collection[str]) -> list[tuple[str, str, str]]:
+def sequence_users(dictionary: Dictionary, names: Collection[str]) -> list[tuple[str, str, str]]:
     """The table, column and sequence of each default that takes values from one of the sequences."""
     users = {table for name in names for table in dictionary.references.keys(("name", name), "tables")}
     return [
@@ -168,7 +165,7 @@ def sequence_users(dictionary: "Dictionary", names: Collection[str]) -> list[tup
     ]
 
 
-def release_sequences(dictionary: "Dictionary", names: Collection[str], *, cascade: bool) -> PersistentMap[str, Table]:
+def release_sequences(dictionary: Dictionary, names: Collection[str], *, cascade: bool) -> PersistentMap[str, Table]:
     """The tables without the defaults that use the sequences. Without `cascade`, such a default raises 2BP01."""
     made = dictionary.tables
     for name, column, sequence in sequence_users(dictionary, names):

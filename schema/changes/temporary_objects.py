@@ -1,27 +1,25 @@
 """Combines a session's temporary definitions with the permanent ones, at the cost of the temporary ones."""
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.persistent_map import EMPTY_MAP
-from exdbsql.schema.base.stored_names import stored_schema
+from exdbsql.schema.lexer.stored_names import stored_schema
 from exdbsql.schema.model.access import Access, Acl
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dependencies import expression_terms
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.named_routines import named_objects
 from exdbsql.schema.model.optional_parts import BORROWED_PARTS, SESSION_PARTS
 from exdbsql.schema.model.stored_calls import calls_in
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.structures.persistent_map import EMPTY_MAP
 
 _DROPPED_ROLE: Final = "pg_dropped_role"
 """Replaces a dropped role in the lists of temporary objects. No role can have this name."""
 
 
-def merged_dictionary(below: "Dictionary", temporary: "Dictionary") -> "Dictionary":
+def merged_dictionary(below: Dictionary, temporary: Dictionary) -> Dictionary:
     """The permanent and the temporary definitions of a session."""
     access, own = below.access, with_current_roles(temporary.access, below.access)
     if own.objects or own.view_options:
@@ -50,7 +48,7 @@ def with_current_roles(own: Access, permanent: Access) -> Access:
     return replace(own, roles=permanent.roles, objects=own.objects.updated(lists))
 
 
-def with_defaults_of(below: "Dictionary", database: str) -> "Dictionary":
+def with_defaults_of(below: Dictionary, database: str) -> Dictionary:
     """The dictionary in which the default privileges of a session's database apply to pg_temp."""
     access = below.access
     if not (database and access.defaults):
@@ -60,7 +58,7 @@ def with_defaults_of(below: "Dictionary", database: str) -> "Dictionary":
     return replace(below, access=replace(access, defaults=EMPTY_MAP.updated(own)))
 
 
-def with_borrowed(temporary: "Dictionary", below: "Dictionary", statement: DdlStatement) -> "Dictionary":
+def with_borrowed(temporary: Dictionary, below: Dictionary, statement: DdlStatement) -> Dictionary:
     """The dictionary on which a statement about temporary objects runs.
 
     It borrows the permanent types, schemas, extensions and default privileges, and the routines and sequences in use.
@@ -76,7 +74,7 @@ def with_borrowed(temporary: "Dictionary", below: "Dictionary", statement: DdlSt
     return replace(made, sequences=made.sequences.updated(sequences))
 
 
-def _with_routines(made: "Dictionary", below: "Dictionary", users: "Dictionary", *texts: str) -> "Dictionary":
+def _with_routines(made: Dictionary, below: Dictionary, users: Dictionary, *texts: str) -> Dictionary:
     """`made` with the permanent routines that the definitions of `users` or the texts need, directly or not."""
     if not below.routines:
         return made
@@ -97,13 +95,13 @@ def _using_expressions(statement: DdlStatement) -> list[str]:
     return [action.using for action in actions if isinstance(action, SetType) and action.using is not None]
 
 
-def _names_in_use(dictionary: "Dictionary", statement: DdlStatement) -> Iterator[str]:
+def _names_in_use(dictionary: Dictionary, statement: DdlStatement) -> Iterator[str]:
     terms = [*dictionary.references.entries]
     terms += [term for text in _using_expressions(statement) for term in expression_terms(text, "")]
     yield from (term[1] for term in terms if term[0] == "name")
 
 
-def without_borrowed(made: "Dictionary") -> "Dictionary":
+def without_borrowed(made: Dictionary) -> Dictionary:
     """The temporary objects of a dictionary that derives from the result of `with_borrowed`."""
     emptied: dict[str, Any] = dict.fromkeys(("types", "extensions", *BORROWED_PARTS), EMPTY_MAP)
     return replace(

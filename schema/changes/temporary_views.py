@@ -6,36 +6,33 @@
 """
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.changes.renames_between import renames_between
 from exdbsql.schema.changes.table_changes import dependent_views
 from exdbsql.schema.changes.temporary_objects import merged_dictionary
 from exdbsql.schema.changes.view_dependencies import in_reading_order, resolver
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.schema.model.ddl_statements import DropView
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import changed_entries, parts_of
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 
 @lazy_dataclass(frozen=True, eq=False)
 class PermanentDefinitions:
     """The permanent definitions that a session sees, and the same without its uncommitted DDL."""
 
-    seen: "Dictionary"
-    committed: "Dictionary"
+    seen: Dictionary
+    committed: Dictionary
 
 
-def _changed_names(before: "Dictionary", after: "Dictionary") -> set[str]:
+def _changed_names(before: Dictionary, after: Dictionary) -> set[str]:
     parts = ("tables", "views", "sequences", "indexes", "types", "routines", "extensions")
     return {key for part, key, _, _ in changed_entries(parts_of(before), parts_of(after)) if part in parts}
 
 
-def affected_views(own: "Dictionary", before: "Dictionary", after: "Dictionary") -> set[str]:
+def affected_views(own: Dictionary, before: Dictionary, after: Dictionary) -> set[str]:
     """The temporary views that may depend on a permanent object that differs between two dictionaries."""
     if not own.views:
         return set()
@@ -46,7 +43,7 @@ def affected_views(own: "Dictionary", before: "Dictionary", after: "Dictionary")
     return {name for name in users | dependent_views(own, users) if name in own.views}
 
 
-def with_followed_views(own: "Dictionary", then: PermanentDefinitions, now: PermanentDefinitions) -> "Dictionary":
+def with_followed_views(own: Dictionary, then: PermanentDefinitions, now: PermanentDefinitions) -> Dictionary:
     """The temporary objects whose views mean `now` what they meant `then`."""
     affected = affected_views(own, then.seen, now.seen)
     if not affected:
@@ -68,7 +65,7 @@ def with_followed_views(own: "Dictionary", then: PermanentDefinitions, now: Perm
     return own
 
 
-def without_views(own: "Dictionary", names: Iterable[str]) -> "Dictionary":
+def without_views(own: Dictionary, names: Iterable[str]) -> Dictionary:
     """The temporary objects without some views and their dependents."""
     dropped = tuple(sorted(names))
     return own.with_ddl(DropView(dropped, cascade=True)) if dropped else own

@@ -1,28 +1,26 @@
 """Applies the statements on triggers, with PostgreSQL's rules. Each function checks its own privileges."""
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.changes.routine_entries import with_triggers
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import ObjectKey, schema_key
 from exdbsql.schema.model.ddl_actions import SetFiring
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import row_references
 from exdbsql.schema.model.routine_lookup import find_routine, written_name
 from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS, Trigger
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 _SYSTEM_COLUMNS: Final = ("tableoid", "ctid", "xmin", "xmax", "cmin", "cmax")
 
 
-def _relation_key(dictionary: "Dictionary", name: str, role: str) -> ObjectKey:
+def _relation_key(dictionary: Dictionary, name: str, role: str) -> ObjectKey:
     if name not in dictionary.relation_names():
         dictionary.table(name)
     if name not in dictionary.views and (name not in dictionary.tables or dictionary.tables[name].query is not None):
@@ -31,13 +29,13 @@ def _relation_key(dictionary: "Dictionary", name: str, role: str) -> ObjectKey:
     return ObjectKey("view" if name in dictionary.views else "table", name)
 
 
-def _split(dictionary: "Dictionary", relation: str, name: str) -> tuple[Trigger | None, list[Trigger]]:
+def _split(dictionary: Dictionary, relation: str, name: str) -> tuple[Trigger | None, list[Trigger]]:
     """The trigger of this name, and the others of its relation."""
     triggers = dictionary.triggers.get(relation, ())
     return next((one for one in triggers if one.name == name), None), [one for one in triggers if one.name != name]
 
 
-def _existing(dictionary: "Dictionary", relation: str, name: str, role: str) -> tuple[Trigger, list[Trigger]]:
+def _existing(dictionary: Dictionary, relation: str, name: str, role: str) -> tuple[Trigger, list[Trigger]]:
     key = _relation_key(dictionary, relation, role)
     found, others = _split(dictionary, relation, name)
     if found is None:
@@ -52,7 +50,7 @@ def _duplicate(trigger: Trigger, what: str = "already exists") -> ProgrammingErr
     return ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_OBJECT)
 
 
-def create_trigger(dictionary: "Dictionary", statement: ddl.CreateTrigger) -> "Dictionary":
+def create_trigger(dictionary: Dictionary, statement: ddl.CreateTrigger) -> Dictionary:
     """The dictionary with the trigger. The query layer checks the types in its condition."""
     trigger, role = statement.trigger, statement.role
     key = _relation_key(dictionary, trigger.relation, role)
@@ -73,7 +71,7 @@ def create_trigger(dictionary: "Dictionary", statement: ddl.CreateTrigger) -> "D
     )
 
 
-def _check_function(dictionary: "Dictionary", name: str, role: str) -> None:
+def _check_function(dictionary: Dictionary, name: str, role: str) -> None:
     function = find_routine(dictionary, RoutineName("routine", name, ()))
     dictionary.access.require_use(role, function.key, "EXECUTE")
     if function.result != "trigger":
@@ -156,7 +154,7 @@ def _check_columns(trigger: Trigger, table: Table | None) -> None:
             raise ProgrammingError(f'column "{name}" specified more than once', sqlstate=sqlstate.DUPLICATE_COLUMN)
 
 
-def drop_trigger(dictionary: "Dictionary", statement: ddl.DropTrigger) -> "Dictionary":
+def drop_trigger(dictionary: Dictionary, statement: ddl.DropTrigger) -> Dictionary:
     """The dictionary without the trigger."""
     if statement.if_exists and _split(dictionary, statement.relation, statement.name)[0] is None:
         return dictionary
@@ -164,7 +162,7 @@ def drop_trigger(dictionary: "Dictionary", statement: ddl.DropTrigger) -> "Dicti
     return with_triggers(dictionary, statement.relation, others)
 
 
-def require_no_constraint_trigger(dictionary: "Dictionary", table: Table, name: str) -> None:
+def require_no_constraint_trigger(dictionary: Dictionary, table: Table, name: str) -> None:
     """Raise 2BP01 for DROP CONSTRAINT of a constraint trigger, as PostgreSQL does."""
     found, _ = _split(dictionary, table.name, name)
     if found is not None and found.is_constraint:
@@ -176,7 +174,7 @@ def require_no_constraint_trigger(dictionary: "Dictionary", table: Table, name: 
         )
 
 
-def rename_trigger(dictionary: "Dictionary", statement: ddl.AlterTrigger) -> "Dictionary":
+def rename_trigger(dictionary: Dictionary, statement: ddl.AlterTrigger) -> Dictionary:
     """The dictionary with another name of a trigger."""
     old, others = _existing(dictionary, statement.relation, statement.name, statement.role)
     for other in others:
@@ -185,13 +183,13 @@ def rename_trigger(dictionary: "Dictionary", statement: ddl.AlterTrigger) -> "Di
     return with_triggers(dictionary, old.relation, [*others, replace(old, name=statement.new_name)])
 
 
-def comment_on_trigger(dictionary: "Dictionary", statement: ddl.CommentOnTrigger) -> "Dictionary":
+def comment_on_trigger(dictionary: Dictionary, statement: ddl.CommentOnTrigger) -> Dictionary:
     """The dictionary with the comment set or removed."""
     old, others = _existing(dictionary, statement.relation, statement.name, statement.role)
     return with_triggers(dictionary, old.relation, [*others, replace(old, comment=statement.text)])
 
 
-def set_firing(dictionary: "Dictionary", table: Table, action: SetFiring) -> "Dictionary":
+def set_firing(dictionary: Dictionary, table: Table, action: SetFiring) -> Dictionary:
     """The dictionary after ENABLE TRIGGER or DISABLE TRIGGER."""
     if action.name is not None and _split(dictionary, table.name, action.name)[0] is None:
         message = f'trigger "{action.name}" for table "{bare_name(table.name)}" does not exist'

@@ -1,11 +1,11 @@
 """Checks the dependencies between user-defined types and the objects that use them."""
 
 from collections.abc import Container, Iterable, Mapping
-from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import check_name, did_you_mean
 from exdbsql.schema.errors import ConflictError, NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import check_name, did_you_mean
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.queries import types_in_query
 from exdbsql.schema.model.relation_names import TakenNames
@@ -20,9 +20,6 @@ from exdbsql.schema.types.nested_types import parts_of, user_types
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import is_built_in
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
-
 
 def require_new_type(name: str, taken: Container[str] = ()) -> None:
     """A type that is to be made is not called like another one, a built-in one included, nor like a table (42710)."""
@@ -32,7 +29,7 @@ def require_new_type(name: str, taken: Container[str] = ()) -> None:
     require_no_such_type(name, taken)
 
 
-def type_names(dictionary: "Dictionary") -> Container[str]:
+def type_names(dictionary: Dictionary) -> Container[str]:
     """The names that a new type cannot have."""
     return TakenNames(dictionary.types, dictionary.tables, dictionary.views, dictionary.sequences)
 
@@ -54,14 +51,14 @@ def _taken(name: str) -> ProgrammingError:
     return ProgrammingError(f'type "{name}" already exists', sqlstate=sqlstate.DUPLICATE_OBJECT)
 
 
-def require_types(table: Table, dictionary: "Dictionary") -> None:
+def require_types(table: Table, dictionary: Dictionary) -> None:
     """The types of a table's columns exist with the same definitions (42704), and can be stored."""
     for column in table.columns:
         _require_storable(column.domain or column.type, table.name, dictionary)
         check_composite(column.type.element or column.type)
 
 
-def check_composite(made: SqlType, dictionary: "Dictionary | None" = None) -> None:
+def check_composite(made: SqlType, dictionary: Dictionary | None = None) -> None:
     """A type is within the limits (54001, 54011). The types of its parts exist in `dictionary`, if one is given."""
     if isinstance(made, Composite) and made.depth > MAX_NESTING:
         message = f"composite types can be nested at most {MAX_NESTING} levels deep"
@@ -73,7 +70,7 @@ def check_composite(made: SqlType, dictionary: "Dictionary | None" = None) -> No
             _require_storable(part, made.name, dictionary)
 
 
-def _require_storable(declared: SqlType, owner: str, dictionary: "Dictionary") -> None:
+def _require_storable(declared: SqlType, owner: str, dictionary: Dictionary) -> None:
     """`owner` is the table or type that is to contain the values."""
     for one in user_types(declared):
         name = relation_of(one.name)
@@ -110,7 +107,7 @@ def type_missing(name: str, types: Iterable[str]) -> ProgrammingError:
     return ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT, hint=did_you_mean(name, types))
 
 
-def dependents_of(name: str, dictionary: "Dictionary") -> list[str]:
+def dependents_of(name: str, dictionary: Dictionary) -> list[str]:
     """A line for each column, default, check, index or view that needs the type."""
     lines = [line for table in tables_with_type(dictionary, name) for line in _uses(name, dictionary.tables[table])]
     lines += [f"index {index} depends on type {name}" for index in sorted(indexes_with_type(dictionary, name))]
@@ -118,7 +115,7 @@ def dependents_of(name: str, dictionary: "Dictionary") -> list[str]:
     return lines
 
 
-def require_unused(name: str, dictionary: "Dictionary") -> None:
+def require_unused(name: str, dictionary: Dictionary) -> None:
     """Nothing needs the type (2BP01)."""
     if lines := dependents_of(name, dictionary):
         raise in_use(f"type {name}", lines)
@@ -155,12 +152,12 @@ def enum_of(sql_type: SqlType) -> SqlType | None:
     return innermost if innermost.is_enum else None
 
 
-def tables_with_type(dictionary: "Dictionary", name: str) -> list[str]:
+def tables_with_type(dictionary: Dictionary, name: str) -> list[str]:
     """The tables whose columns or expressions may use the type, by name."""
     return sorted(key for part, key in dictionary.dependents(("type", name)) if part == "tables")
 
 
-def indexes_with_type(dictionary: "Dictionary", name: str) -> set[str]:
+def indexes_with_type(dictionary: Dictionary, name: str) -> set[str]:
     """The indexes whose expressions mention the type."""
     return {
         index
@@ -169,7 +166,7 @@ def indexes_with_type(dictionary: "Dictionary", name: str) -> set[str]:
     }
 
 
-def views_with_type(dictionary: "Dictionary", name: str) -> set[str]:
+def views_with_type(dictionary: Dictionary, name: str) -> set[str]:
     """The views whose queries mention the type."""
     views = dictionary.references.keys(("type", name), "views")
     return {view for view in views if name in types_in_query(dictionary.views[view].query)}

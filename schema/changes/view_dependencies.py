@@ -5,26 +5,24 @@ Only the binder knows what the names in a query refer to, so the query layer reg
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.manifests import Manifest
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.table_changes import views_naming, views_reading
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.extensions.manifests import Manifest
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
 from exdbsql.schema.model.queries import mentioned_names
 from exdbsql.schema.model.references import with_renamed_string, with_renamed_type
 from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.stored_texts import Rewrite, StoredText, with_texts
 from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import SqlType
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
-    from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.versioning.overrides import overridable
 
 
 @lazy_dataclass(frozen=True)
@@ -65,22 +63,22 @@ class Renames:
 class ViewResolver:
     """The functions of `exdbsql.engine.query.definitions` that bind stored text."""
 
-    column_names: Callable[[str, "Dictionary"], Sequence[str]]
-    resolved_query: Callable[[str, "Dictionary"], str]
-    used_columns: Callable[[str, "Dictionary", str], set[str]]
-    adapted_query: Callable[[str, "Dictionary", "Dictionary", RelationChange], str]
-    followed_query: Callable[[str, "Dictionary", "Dictionary", Renames], str]
-    bind_expression: Callable[[str, "Dictionary", Table, str | None], None]
-    called_routines: Callable[[StoredText, "Dictionary"], dict[int, Routine]]
-    result_type: Callable[[str, "Dictionary"], str]
+    column_names: Callable[[str, Dictionary], Sequence[str]]
+    resolved_query: Callable[[str, Dictionary], str]
+    used_columns: Callable[[str, Dictionary, str], set[str]]
+    adapted_query: Callable[[str, Dictionary, Dictionary, RelationChange], str]
+    followed_query: Callable[[str, Dictionary, Dictionary, Renames], str]
+    bind_expression: Callable[[str, Dictionary, Table, str | None], None]
+    called_routines: Callable[[StoredText, Dictionary], dict[int, Routine]]
+    result_type: Callable[[str, Dictionary], str]
     is_built_in_function: Callable[[str], bool]
     is_member: Callable[[Manifest, str, Sequence[str] | None], bool]
-    qualified_statement: Callable[[str, Routine | None, "Names"], str]
-    named_routine: Callable[[str, "Names"], Routine]
-    named_columns: Callable[[StoredText, "Dictionary", str], set[str]] = field(kw_only=True)
-    resolved_body: Callable[[StoredText, "Dictionary", ColumnChange], str] = field(kw_only=True)
-    partition_key_types: Callable[["Dictionary", Table], list[SqlType]] = field(kw_only=True)
-    check_partition_key: Callable[["Dictionary", Table], None] = field(kw_only=True)
+    qualified_statement: Callable[[str, Routine | None, Names], str]
+    named_routine: Callable[[str, Names], Routine]
+    named_columns: Callable[[StoredText, Dictionary, str], set[str]] = field(kw_only=True)
+    resolved_body: Callable[[StoredText, Dictionary, ColumnChange], str] = field(kw_only=True)
+    partition_key_types: Callable[[Dictionary, Table], list[SqlType]] = field(kw_only=True)
+    check_partition_key: Callable[[Dictionary, Table], None] = field(kw_only=True)
 
 
 _resolver: ViewResolver | None = None
@@ -98,7 +96,7 @@ def resolver() -> ViewResolver:
     return _resolver
 
 
-def in_reading_order(dictionary: "Dictionary", views: set[str]) -> list[str]:
+def in_reading_order(dictionary: Dictionary, views: set[str]) -> list[str]:
     """The views, each after those that it reads."""
     return sorted(views, key=lambda name: (-len(views_reading(dictionary, {name})), name))
 
@@ -109,7 +107,7 @@ def may_use_column(view: View, column: str) -> bool:
 
 
 @overridable
-def views_using(dictionary: "Dictionary", table: str, column: str) -> list[str]:
+def views_using(dictionary: Dictionary, table: str, column: str) -> list[str]:
     """The views that depend on a column."""
     found = []
     for view in dictionary.views_reading(table):
@@ -122,13 +120,13 @@ def views_using(dictionary: "Dictionary", table: str, column: str) -> list[str]:
     return found
 
 
-def without_views_using(dictionary: "Dictionary", table: str, column: str, *, cascade: bool) -> "Dictionary":
+def without_views_using(dictionary: Dictionary, table: str, column: str, *, cascade: bool) -> Dictionary:
     """The dictionary without the views that depend on a column. Without `cascade`, such a view raises 2BP01."""
     views = set(views_using(dictionary, table, column))
     return _without(dictionary, views, f"column {column} of table {table}", cascade) if views else dictionary
 
 
-def _without(dictionary: "Dictionary", views: set[str], dropped: str, cascade: bool) -> "Dictionary":
+def _without(dictionary: Dictionary, views: set[str], dropped: str, cascade: bool) -> Dictionary:
     if not cascade:
         raise ProgrammingError(
             f"cannot drop {dropped} because other objects depend on it",
@@ -140,7 +138,7 @@ def _without(dictionary: "Dictionary", views: set[str], dropped: str, cascade: b
     return dictionary.changed(views=dictionary.views.without(views))
 
 
-def require_no_view_uses(dictionary: "Dictionary", table: str, column: str) -> None:
+def require_no_view_uses(dictionary: Dictionary, table: str, column: str) -> None:
     """Raise 0A000 if a view depends on a column whose type is to change."""
     for view in views_using(dictionary, table, column):
         detail = f'view {view} depends on column "{column}"'
@@ -148,7 +146,7 @@ def require_no_view_uses(dictionary: "Dictionary", table: str, column: str) -> N
 
 
 @overridable
-def with_adapted_views(before: "Dictionary", after: "Dictionary", change: RelationChange) -> "Dictionary":
+def with_adapted_views(before: Dictionary, after: Dictionary, change: RelationChange) -> Dictionary:
     """`after`, in which the views that read the changed relation return what they did in `before`."""
     for name in in_reading_order(before, {view.name for view in before.views_reading(change.name)}):
         if name in after.views:
@@ -158,15 +156,13 @@ def with_adapted_views(before: "Dictionary", after: "Dictionary", change: Relati
 
 
 @overridable
-def with_renamed_constants(
-    dictionary: "Dictionary", name: str, new_name: str, *, is_type: bool = False
-) -> "Dictionary":
+def with_renamed_constants(dictionary: Dictionary, name: str, new_name: str, *, is_type: bool = False) -> Dictionary:
     """The dictionary whose casts, and constants such as that of ``nextval('s')``, follow a renamed relation or type."""
     rename = with_renamed_type if is_type else with_renamed_string
     return with_rewritten_users(dictionary, name, lambda stored: rename(stored.text, name, new_name))
 
 
-def with_rewritten_users(dictionary: "Dictionary", name: str, rewrite: Rewrite) -> "Dictionary":
+def with_rewritten_users(dictionary: Dictionary, name: str, rewrite: Rewrite) -> Dictionary:
     """The dictionary with new texts in the entries that may have a name in a cast or a constant."""
     entries: dict[Entry, Any] = {}
     for part in ("tables", "indexes", "views", "types"):  # Routines and triggers follow later.
@@ -177,26 +173,26 @@ def with_rewritten_users(dictionary: "Dictionary", name: str, rewrite: Rewrite) 
     return replace(dictionary.changed(**with_entries(dictionary, entries)), version=dictionary.version)
 
 
-def _with_views(dictionary: "Dictionary", views: Mapping[str, View]) -> "Dictionary":
+def _with_views(dictionary: Dictionary, views: Mapping[str, View]) -> Dictionary:
     if not views:
         return dictionary
     return replace(dictionary.changed(views=dictionary.views.updated(views)), version=dictionary.version)
 
 
-def without_views_naming(dictionary: "Dictionary", sequence: str, *, cascade: bool) -> "Dictionary":
+def without_views_naming(dictionary: Dictionary, sequence: str, *, cascade: bool) -> Dictionary:
     """The dictionary without the views that take values from a sequence. Without `cascade`, such a view raises 2BP01."""
     views = views_naming(dictionary, sequence)
     return _without(dictionary, views, f"sequence {sequence}", cascade) if views else dictionary
 
 
-def with_replaced_view(before: "Dictionary", after: "Dictionary", name: str) -> "Dictionary":
+def with_replaced_view(before: Dictionary, after: Dictionary, name: str) -> Dictionary:
     """Like `with_adapted_views`, after CREATE OR REPLACE VIEW."""
     if before.views_reading(name):
         resolver().resolved_query(after.views[name].query, after)  # An error in the new query comes first.
     return with_adapted_views(before, after, RelationChange(name, name))
 
 
-def _adapted_query(view: View, before: "Dictionary", after: "Dictionary", change: RelationChange) -> str:
+def _adapted_query(view: View, before: Dictionary, after: Dictionary, change: RelationChange) -> str:
     try:
         return resolver().adapted_query(view.query, before, after, change)
     except Error as error:

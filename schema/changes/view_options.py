@@ -1,19 +1,15 @@
 """Changes the options and the column defaults of views."""
 
-from typing import TYPE_CHECKING
-
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.references import referenced_relations
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 
-def set_view_options(dictionary: "Dictionary", statement: ddl.SetViewOptions) -> "Dictionary":
+def set_view_options(dictionary: Dictionary, statement: ddl.SetViewOptions) -> Dictionary:
     """The dictionary after ALTER VIEW ... SET, RESET or ALTER COLUMN."""
     name, access = statement.name, dictionary.access
     if (view := dictionary.views.get(name)) is None:
@@ -34,7 +30,7 @@ def set_view_options(dictionary: "Dictionary", statement: ddl.SetViewOptions) ->
     return dictionary.changed(views=views, access=replace(access, view_options=options))
 
 
-def without_dangling_defaults(before: "Dictionary", made: "Dictionary", statement: ddl.DdlStatement) -> "Dictionary":
+def without_dangling_defaults(before: Dictionary, made: Dictionary, statement: ddl.DdlStatement) -> Dictionary:
     """`made` without the defaults of views that use a dropped sequence or type. Raises 2BP01 without CASCADE."""
     for kind, word, referenced in (("sequence", "name", referenced_relations), ("type", "type", referenced_types)):
         current = getattr(made, f"{kind}s")

@@ -1,4 +1,1 @@
-"""The parser for DDL statements and schema files.
-
-Within `schema`, it may import `sqlstate`, `errors`, `base`, `values`, `types`, `model`, `changes`.
-"""
+"""The parser for DDL statements and schema files."""

@@ -12,13 +12,13 @@ from itertools import count, pairwise, takewhile
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.passwords import make_verifier, parse_verifier
-from exdbsql.schema.base.tokens import Token, TokenKind
+from exdbsql.schema.credentials.passwords import make_verifier, parse_verifier
 from exdbsql.schema.ddl.names import read_column_names, read_if_exists, read_relation_name
 from exdbsql.schema.ddl.namespaces import read_setting_value
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.ddl.routine_names import ROUTINE_KINDS, read_routine_name
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.tokens import Token, TokenKind
 from exdbsql.schema.model import access_actions as actions
 from exdbsql.schema.model.access import ATTRIBUTES, LARGE_OBJECT, access_from_wire
 from exdbsql.schema.model.ddl_statements import AccessChange

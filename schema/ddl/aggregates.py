@@ -3,10 +3,10 @@
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.ddl.routine_names import read_arguments, read_function_parts, read_type_text, stored_routine
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model.routines import INVALID_DEFINITION, Aggregation, Argument, Routine, RoutineName
 from exdbsql.schema.types.sql_types import BOOLEAN
 from exdbsql.schema.types.utility_reader import UtilityReader

@@ -5,8 +5,6 @@ Schemas, rules and inheritance raise an error that names the feature.
 
 from dataclasses import replace
 
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.ddl.constraints import TableDraft, read_table_constraint, skip_expression, within
 from exdbsql.schema.ddl.exclusions import next_is_exclusion, read_exclusion
 from exdbsql.schema.ddl.foreign_keys import read_timing
@@ -17,6 +15,7 @@ from exdbsql.schema.ddl.sequences import read_identity_changes, read_identity_ki
 from exdbsql.schema.ddl.storage import accept_column_setting, read_collation, read_table_setting
 from exdbsql.schema.ddl.table import constraints_of, read_column
 from exdbsql.schema.ddl.triggers import read_firing
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.ddl_actions import (
     AddColumn,
     AddConstraint,
@@ -44,6 +43,7 @@ from exdbsql.schema.model.table import Check, IndexDef, UniqueKey
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.type_names import read_declared_type
 from exdbsql.schema.types.utility_reader import UtilityReader
+from exdbsql.schema.versioning.overrides import overridable
 
 _CONSTRAINT_WORDS = ("constraint", "primary", "unique", "check", "foreign", "not")
 _FEATURE_WORDS = ("always", "replica", "trigger", "rule", "force", "row", "level", "security", "partition", "schema")

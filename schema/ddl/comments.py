@@ -1,10 +1,10 @@
 """Parses COMMENT ON for all kinds of objects."""
 
-from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.ddl.names import read_relation_name
 from exdbsql.schema.ddl.routine_names import ROUTINE_KINDS, read_routine_name
 from exdbsql.schema.ddl.triggers import read_trigger_name
 from exdbsql.schema.ddl.unsupported import unsupported_object
+from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model.ddl_statements import CommentOn, CommentOnRoutine, CommentOnTrigger, DdlStatement, NoEffect
 from exdbsql.schema.model.table import CommentKey
 from exdbsql.schema.types.utility_reader import UtilityReader

@@ -8,19 +8,19 @@ from dataclasses import field, replace
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.ddl.foreign_keys import read_references, read_timing
 from exdbsql.schema.ddl.names import read_column_names
 from exdbsql.schema.ddl.sequences import read_sequence_options
 from exdbsql.schema.ddl.storage import accept_column_storage, accept_parameters, accept_tablespace, read_collation
 from exdbsql.schema.errors import Error, ProgrammingError
+from exdbsql.schema.lexer.tokens import Token, TokenKind
 from exdbsql.schema.model.expressions import default_expression
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import Column, ForeignKey, Identity, IndexDef, UniqueKey
 from exdbsql.schema.model.table_rules import require_new_constraint, require_single_primary_key
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.utility_reader import UtilityReader
+from exdbsql.schema.versioning.overrides import overridable
 
 # Where a DEFAULT's expression ends: PostgreSQL's b_expr cannot hold these outside parentheses.
 _AFTER_DEFAULT: Final = (

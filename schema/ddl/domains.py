@@ -4,13 +4,13 @@ from dataclasses import replace
 from itertools import count
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import MAX_NAME_BYTES
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.changes.type_rules import require_domain, type_missing
 from exdbsql.schema.ddl.constraints import skip_expression, within
 from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
 from exdbsql.schema.ddl.storage import read_collation
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.ddl_statements import AlterDomain, AlterType, CreateDomain, RenameType
 from exdbsql.schema.model.domains import VALUE
 from exdbsql.schema.model.expressions import (

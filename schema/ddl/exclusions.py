@@ -1,11 +1,11 @@
 """Parses an EXCLUDE constraint into the definition of its index."""
 
-from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.ddl.constraints import TableDraft, read_constraint_name, within
 from exdbsql.schema.ddl.foreign_keys import read_timing
 from exdbsql.schema.ddl.indexes import read_index_column, read_index_method
 from exdbsql.schema.ddl.names import read_column_names
 from exdbsql.schema.ddl.storage import accept_tablespace, read_parameters
+from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model.expressions import check_expression
 from exdbsql.schema.model.table import Exclusion, IndexColumn, IndexDef
 from exdbsql.schema.types.utility_reader import UtilityReader

@@ -4,13 +4,13 @@ from functools import partial
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.manifests import extensions
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, sibling_name
-from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.ddl.comments import read_comment_text
 from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.extensions.manifests import extensions
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, sibling_name
+from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.types.utility_reader import UtilityReader
 

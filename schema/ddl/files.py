@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.encodings import BYTE_ORDER_MARK, decode_file, python_encoding
 from exdbsql.schema.ddl.parser import located_ddl, parse_ddl
 from exdbsql.schema.errors import Error, NotSupportedError, OperationalError, ProgrammingError
+from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, decode_file, python_encoding
 from exdbsql.schema.model.ddl_statements import CreateRoutine, CreateSequence, CreateTable, CreateView, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 

@@ -3,16 +3,16 @@
 The engine checks the method and the classes (:mod:`exdbsql.engine.mvcc.indexing.index_methods`).
 """
 
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists, read_table_name
 from exdbsql.schema.ddl.storage import accept_tablespace, read_collation_name, read_parameters, read_qualified_name
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.ddl_statements import CreateIndex
 from exdbsql.schema.model.expressions import check_expression
 from exdbsql.schema.model.printer import options_sql
 from exdbsql.schema.model.table import BUILT_IN_METHODS, IndexColumn, IndexDef
 from exdbsql.schema.model.table_rules import require_key_column
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.utility_reader import UtilityReader

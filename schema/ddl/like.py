@@ -6,9 +6,9 @@ The session does the replacement, so a log never contains the clause, and the so
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import bare_name, sibling_name
 from exdbsql.schema.changes.alter_identity import identity_sequence
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import bare_name, sibling_name
 from exdbsql.schema.model.ddl_statements import CreateTableLike, LikeClause
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.printer import (

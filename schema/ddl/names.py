@@ -1,7 +1,7 @@
 """Parses relation names and column lists in DDL."""
 
-from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.tokens import Token, TokenKind
+from exdbsql.schema.lexer.identifiers import did_you_mean
+from exdbsql.schema.lexer.tokens import Token, TokenKind
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 

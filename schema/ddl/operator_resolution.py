@@ -9,10 +9,10 @@ from collections.abc import Iterable, Iterator
 from itertools import accumulate
 from typing import Final, NamedTuple
 
-from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, CreateTableLike
 from exdbsql.schema.model.dictionary import Dictionary

@@ -3,9 +3,6 @@
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import is_temporary_name
-from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.ddl.routine_names import (
     read_function_parts,
@@ -15,6 +12,9 @@ from exdbsql.schema.ddl.routine_names import (
     stored_routine,
 )
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import is_temporary_name
+from exdbsql.schema.lexer.tokens import TokenKind, tokenize
 from exdbsql.schema.model.ddl_statements import AlterRoutine
 from exdbsql.schema.model.routines import ESTIMATORS, INVALID_DEFINITION, Argument, Operation, Routine, RoutineName
 from exdbsql.schema.types.sql_types import BOOLEAN

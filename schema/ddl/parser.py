@@ -11,10 +11,6 @@ from dataclasses import replace
 from types import MappingProxyType
 from typing import Final
 
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.statements import split_tokens
-from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.base.tokens import Token, tokenize
 from exdbsql.schema.ddl.access import AccessParser, is_access_statement
 from exdbsql.schema.ddl.alter import read_alter_table
 from exdbsql.schema.ddl.comments import read_comment
@@ -42,6 +38,9 @@ from exdbsql.schema.ddl.types import read_alter_type, read_create_type
 from exdbsql.schema.ddl.unsupported import unsupported_object
 from exdbsql.schema.ddl.views import read_create_view, read_default_changes, read_option_change
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.statements import split_tokens
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.tokens import Token, tokenize
 from exdbsql.schema.model.ddl_statements import (
     AlterIndex,
     AlterSequence,
@@ -60,6 +59,7 @@ from exdbsql.schema.model.ddl_statements import (
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.utility_reader import UtilityReader
+from exdbsql.schema.versioning.overrides import overridable
 
 _NO_TYPES: Final[Mapping[str, SqlType]] = MappingProxyType({})
 _DDL_WORDS = frozenset({"CREATE", "DROP", "ALTER", "TRUNCATE", "COMMENT", "RENAME"})

@@ -3,12 +3,12 @@
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.stored_names import bare_name, is_temporary_name
 from exdbsql.schema.ddl.constraints import skip_expression, within
 from exdbsql.schema.ddl.indexes import read_key_expression
 from exdbsql.schema.ddl.names import read_relation_name
 from exdbsql.schema.ddl.storage import read_collation, read_qualified_name
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name
 from exdbsql.schema.model.ddl_actions import AttachPartition, DetachPartition
 from exdbsql.schema.model.expressions import check_expression, referenced_columns
 from exdbsql.schema.model.partitions import Bound, KeyPart, PartitionKey, Strategy, Unbounded

@@ -3,11 +3,11 @@
 from typing import Any
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import truncate_name
-from exdbsql.schema.base.stored_names import bare_name, sibling_name
 from exdbsql.schema.ddl.routine_names import read_function_parts, stored_routine
 from exdbsql.schema.ddl.storage import read_collation_name, read_qualified_name
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import truncate_name
+from exdbsql.schema.lexer.stored_names import bare_name, sibling_name
 from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.range_types import SUBTYPES, RangeType

@@ -6,14 +6,14 @@ A statement on the schema public of the default database keeps its text.
 from collections.abc import Sequence
 from itertools import islice
 
-from exdbsql.schema.base.identifiers import MAX_NAME_BYTES, quote_name
-from exdbsql.schema.base.statements import split_tokens
-from exdbsql.schema.base.tokens import Token, TokenKind, closing_token, scan, tokenize
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.operator_resolution import operator_edits
 from exdbsql.schema.ddl.parser import read_ddl
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
+from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES, quote_name
+from exdbsql.schema.lexer.statements import split_tokens
+from exdbsql.schema.lexer.tokens import Token, TokenKind, closing_token, scan, tokenize
 from exdbsql.schema.model.collate_clauses import collate_clauses
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.references import (

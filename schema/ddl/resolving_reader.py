@@ -3,10 +3,13 @@
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.manifests import Manifest, install_hint, listing
-from exdbsql.schema.base.startup import in_startup_schema
-from exdbsql.schema.base.stored_names import (
+from exdbsql.schema.catalogs.declarations import stored_system_relation
+from exdbsql.schema.changes.routine_uses import call_name
+from exdbsql.schema.changes.view_dependencies import resolver
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.extensions.manifests import Manifest, install_hint, listing
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import (
     PUBLIC_SCHEMA,
     SYSTEM_SCHEMAS,
     TEMPORARY_SCHEMA,
@@ -16,11 +19,7 @@ from exdbsql.schema.base.stored_names import (
     stored_schema,
     temporary_name,
 )
-from exdbsql.schema.base.tokens import Token, TokenKind
-from exdbsql.schema.catalogs.declarations import stored_system_relation
-from exdbsql.schema.changes.routine_uses import call_name
-from exdbsql.schema.changes.view_dependencies import resolver
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.tokens import Token, TokenKind
 from exdbsql.schema.model.references import Reference
 from exdbsql.schema.model.routine_lookup import matching, not_unique
 from exdbsql.schema.model.routines import Routine, RoutineName
@@ -36,6 +35,7 @@ from exdbsql.schema.sqlstate import (
 )
 from exdbsql.schema.types.type_names import invisible_type, names_folder_type, unreserved_folder
 from exdbsql.schema.types.utility_reader import UtilityReader
+from exdbsql.schema.versioning.startup import in_startup_schema
 
 _CODE_KINDS: Final = ("function", "procedure", "routine", "aggregate", "operator", "trigger", "policy")
 _KINDS: Final = (

@@ -2,11 +2,11 @@
 
 from typing import Final, cast
 
-from exdbsql.schema.base.identifiers import FUNCTION_NAME_WORDS, quote_name
-from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.base.tokens import TokenKind, is_operator_symbol
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
+from exdbsql.schema.lexer.identifiers import FUNCTION_NAME_WORDS, quote_name
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.tokens import TokenKind, is_operator_symbol
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.expressions import default_expression
 from exdbsql.schema.model.routine_types import UNRESERVED_TYPES, user_type_text

@@ -7,8 +7,6 @@ import math
 from typing import Any, Final, Literal
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.stored_names import sibling_name
-from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.ddl.aggregates import read_aggregate
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.names import read_if_exists
@@ -23,6 +21,8 @@ from exdbsql.schema.ddl.routine_names import (
     stored_routine,
 )
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import sibling_name
+from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.ddl_statements import AlterRoutine, CreateRoutine, DdlStatement, DropRoutine, SettingChange
 from exdbsql.schema.model.routines import INVALID_DEFINITION, Argument, Routine

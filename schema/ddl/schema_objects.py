@@ -3,14 +3,14 @@
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import bare_name, sibling_name, split_name, stored_name
-from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.ddl.comments import read_comment_text
 from exdbsql.schema.ddl.indexes import read_key_expression
 from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.storage import read_collation_name
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import bare_name, sibling_name, split_name, stored_name
+from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.schema_objects import PARTS, STATISTICS_KINDS, Collation, ExtendedStatistics

@@ -6,9 +6,9 @@ Only a table's parameters ``storage``, ``on_conflict`` and ``strict_conflicts``,
 from typing import Final, cast, get_args
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import did_you_mean
+from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model.conflict_policy import NO_POLICY, not_distributed, parse_policy
 from exdbsql.schema.model.ddl_actions import StorageSetting
 from exdbsql.schema.model.table import StorageOption

@@ -7,8 +7,6 @@ from dataclasses import replace
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.stored_names import is_temporary_name, temporary_name
-from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.ddl.constraints import (
     TableDraft,
     read_column_constraint,
@@ -21,6 +19,8 @@ from exdbsql.schema.ddl.names import read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.partitions import read_bound, read_partition_key, require_same_persistence
 from exdbsql.schema.ddl.storage import accept_table_parameters, accept_tablespace
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.stored_names import is_temporary_name, temporary_name
+from exdbsql.schema.lexer.tokens import Token, TokenKind
 from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, SetDefault, SetNotNull, StorageSetting
 from exdbsql.schema.model.ddl_statements import CreatePartition, CreateTable, CreateTableLike, LikeClause

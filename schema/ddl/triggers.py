@@ -3,12 +3,12 @@
 from typing import cast
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.foreign_keys import read_timing
 from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
 from exdbsql.schema.ddl.routine_names import read_function_parts, stored_routine
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model.ddl_actions import SetFiring
 from exdbsql.schema.model.ddl_statements import AlterTrigger, CreateTrigger, DdlStatement, DropTrigger
 from exdbsql.schema.model.expressions import trigger_condition

@@ -2,12 +2,12 @@
 
 from typing import Final
 
-from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.changes.type_rules import require_new_type
 from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.ranges import read_range
 from exdbsql.schema.ddl.storage import read_collation
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model.ddl_statements import (
     AddLabel,
     AlterType,

@@ -2,9 +2,9 @@
 
 from typing import Final
 
-from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.tokens import Token
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.lexer.identifiers import did_you_mean
+from exdbsql.schema.lexer.tokens import Token
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 _SUPPORTED: Final = (

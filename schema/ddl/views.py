@@ -7,13 +7,13 @@ relations under it change.
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.ddl.alter import skip_to_next_action
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.names import read_column_names, read_relation_name
 from exdbsql.schema.ddl.storage import read_parameters
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.access import VIEW_OPTIONS
 from exdbsql.schema.model.ddl_statements import CreateView, SetViewOptions
 from exdbsql.schema.model.expressions import default_expression

@@ -10,9 +10,8 @@ from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.persistent_map import PersistentMap, persistent
-from exdbsql.schema.base.stored_names import (
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.stored_names import (
     PUBLIC_SCHEMA,
     SYSTEM_SCHEMAS,
     TEMPORARY_SCHEMA,
@@ -21,7 +20,8 @@ from exdbsql.schema.base.stored_names import (
     split_name,
     stored_name,
 )
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.persistent_map import PersistentMap, persistent
 
 SUPERUSER: Final = "exdb"
 PUBLIC: Final = "public"

@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 from typing import Any, TypeAlias
 
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.access import Access
 from exdbsql.schema.model.routines import RoutineName
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 
 @lazy_dataclass(frozen=True)

@@ -8,8 +8,8 @@ case. A name keeps its quotes only if it needs them. Normalization is idempotent
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from exdbsql.schema.base.identifiers import RESERVED_WORDS, quote_name
-from exdbsql.schema.base.tokens import Token, TokenKind, closing_token, scan, tokenize, top_level
+from exdbsql.schema.lexer.identifiers import RESERVED_WORDS, quote_name
+from exdbsql.schema.lexer.tokens import Token, TokenKind, closing_token, scan, tokenize, top_level
 
 _OPERATOR_CHARACTERS: Final = frozenset("+-*/<>=~!@#%^&|`?")
 _OPERATOR_MAY_END_IN_SIGN: Final = frozenset("~!@#%^&|`?")

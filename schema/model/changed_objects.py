@@ -1,18 +1,16 @@
 """Finds the tables and sequences that differ between two dictionaries, at the cost of their difference."""
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
-from exdbsql.schema.base.persistent_map import PersistentMap
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Sequence, Table
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.persistent_map import PersistentMap
 
 Numbered = TypeVar("Numbered", Table, Sequence)
 
 
-def changed_tables(before: "Dictionary", after: "Dictionary") -> list[tuple[Table | None, Table | None]]:
+def changed_tables(before: Dictionary, after: Dictionary) -> list[tuple[Table | None, Table | None]]:
     """The old and new definition of each table that was created, dropped or changed, in the order of their IDs.
 
     A table also counts as changed if only its indexes differ.
@@ -28,7 +26,7 @@ def changed_tables(before: "Dictionary", after: "Dictionary") -> list[tuple[Tabl
     ]
 
 
-def changed_sequences(before: "Dictionary", after: "Dictionary") -> list[tuple[Sequence | None, Sequence | None]]:
+def changed_sequences(before: Dictionary, after: Dictionary) -> list[tuple[Sequence | None, Sequence | None]]:
     """Like `changed_tables`, for sequences."""
     pairs = _paired(before.sequences, after.sequences, before.sequences.changed_keys(after.sequences))
     return [(old, new) for old, new in pairs if old != new]

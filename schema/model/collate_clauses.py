@@ -4,9 +4,9 @@ from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import Any
 
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.tokens import scan
+from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.model.stored_calls import trees
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import find_all
 from exdbsql.schema.types.collations import is_collation

@@ -3,10 +3,10 @@
 from typing import Final, Literal
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.tokens import TokenKind, scan
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.tokens import TokenKind, scan
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 
 @lazy_dataclass(frozen=True)

@@ -3,12 +3,12 @@
 from dataclasses import field
 from typing import TypeAlias
 
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.conflict_policy import ConflictPolicy
 from exdbsql.schema.model.partitions import Bound
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import Check, Column, ForeignKey, Identity, IndexDef, StorageOption, UniqueKey
 from exdbsql.schema.model.triggers import Firing
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 

@@ -9,7 +9,6 @@ from collections.abc import Mapping
 from dataclasses import field
 from typing import Any, NamedTuple, TypeAlias
 
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.access_actions import AccessAction
 from exdbsql.schema.model.ddl_actions import AlterAction
@@ -20,6 +19,7 @@ from exdbsql.schema.model.schema_objects import SchemaObject
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import CommentKey, IndexDef, Table, View
 from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.composite_types import Attribute
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType

@@ -9,8 +9,6 @@ from collections.abc import Iterable, Mapping
 from dataclasses import field
 from typing import Any, NamedTuple
 
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ConflictError, ProgrammingError, ProtocolError
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.dependencies import user_type
@@ -21,6 +19,8 @@ from exdbsql.schema.model.oids import relations_of
 from exdbsql.schema.model.parts import Entry, changed_entries, parts_of, with_entries
 from exdbsql.schema.model.preconditions import NUMBERED_PARTS, Preconditions, preconditions_of
 from exdbsql.schema.model.wire import type_from_wire, type_to_wire
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 
 class Write(NamedTuple):

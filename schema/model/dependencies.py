@@ -23,9 +23,8 @@ The terms "id", "oid",
 from collections.abc import Iterable, Iterator
 from typing import Any, Final, NamedTuple
 
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.manifests import extensions, listing
-from exdbsql.schema.base.stored_names import (
+from exdbsql.schema.extensions.manifests import extensions, listing
+from exdbsql.schema.lexer.stored_names import (
     PUBLIC_SCHEMA,
     SEPARATOR,
     bare_name,
@@ -35,6 +34,7 @@ from exdbsql.schema.base.stored_names import (
     stored_name,
     stored_schema,
 )
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Grant
 from exdbsql.schema.model.collate_clauses import collate_clauses, declared_collations
 from exdbsql.schema.model.expressions import referenced_types

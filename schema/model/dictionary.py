@@ -18,12 +18,9 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.overrides import active_overrides
-from exdbsql.schema.base.persistent_map import EMPTY_MAP, PersistentMap, persistent
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, without_prefixes
 from exdbsql.schema.errors import ProgrammingError, ProtocolError
+from exdbsql.schema.lexer.identifiers import did_you_mean
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, without_prefixes
 from exdbsql.schema.model.access import INITIAL_ACCESS, Access, access_from_wire, access_to_wire
 from exdbsql.schema.model.ddl_statements import (
     DdlStatement,
@@ -65,7 +62,10 @@ from exdbsql.schema.model.wire import (
     view_from_wire,
     view_to_wire,
 )
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.structures.persistent_map import EMPTY_MAP, PersistentMap, persistent
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.versioning.overrides import active_overrides
 
 _MAPS: Final = ("tables", "indexes", "types", "sequences", "views", "comments", "databases")
 _CODE: Final = ("routines", "triggers")
@@ -73,7 +73,7 @@ _CODE: Final = ("routines", "triggers")
 
 @dataclass(frozen=True, slots=True)
 class Dictionary:
-    """Definitions by stored name (:mod:`exdbsql.schema.base.stored_names`). ``Dictionary()`` is empty.
+    """Definitions by stored name (:mod:`exdbsql.schema.lexer.stored_names`). ``Dictionary()`` is empty.
 
     Attributes:
         tables: by name.

@@ -7,12 +7,12 @@ them as rules of the table (`expanded`).
 from collections.abc import Iterator
 from typing import Final
 
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.tokens import scan
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.tokens import scan
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.expressions import with_renamed_column
 from exdbsql.schema.model.table import Check, Column, Table, TableKind
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.syntax.tree import find_all

@@ -7,9 +7,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from exdbsql.schema.base.identifiers import quote_name, quote_text
-from exdbsql.schema.base.persistent_map import PersistentMap
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name
+from exdbsql.schema.lexer.identifiers import quote_name, quote_text
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, split_name
 from exdbsql.schema.model.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Access, Grant, ObjectKey, initial_acl
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.extensions import create_extension_sql
@@ -20,6 +19,7 @@ from exdbsql.schema.model.routine_script import triggers_sql
 from exdbsql.schema.model.script import deepest_first, dictionary_sql, tables_in_order, views_in_order
 from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.model.table import CommentKey, Table, TableKind, View
+from exdbsql.schema.structures.persistent_map import PersistentMap
 from exdbsql.schema.types.domain_types import Domain
 
 _SETTINGS: Final = ("SET client_encoding = 'UTF8';", "SET search_path = public;", "SET TIME ZONE 'UTC';")

@@ -11,20 +11,20 @@ from decimal import Decimal
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.decimal_context import negated
-from exdbsql.schema.base.identifiers import did_you_mean, quote_name
-from exdbsql.schema.base.overrides import bind_stored
-from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.base.tokens import closing_token, scan
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import did_you_mean, quote_name
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.tokens import closing_token, scan
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.canonical import called_name, canonical_text
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.syntax.tree import find_all, walk
+from exdbsql.schema.threads.decimal_context import negated
 from exdbsql.schema.types.number_types import read_numeric
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import is_built_in
+from exdbsql.schema.versioning.overrides import bind_stored
 
 _AGGREGATES: Final = frozenset(
     ["count", "sum", "avg", "min", "max", "array_agg", "string_agg", "bool_and", "bool_or", "stddev", "variance"]

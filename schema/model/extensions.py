@@ -7,11 +7,11 @@ path nor on the extension's schema, and no object of a user can take it over.
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.identifiers import quote_name, quote_text
-from exdbsql.schema.base.manifests import Manifest, extensions, listing
-from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.base.tokens import TokenKind
+from exdbsql.schema.extensions.manifests import Manifest, extensions, listing
+from exdbsql.schema.lexer.identifiers import quote_name, quote_text
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.tokens import TokenKind
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.canonical import canonical_tokens
 
 

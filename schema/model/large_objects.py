@@ -2,10 +2,10 @@
 
 from typing import Final, NamedTuple, Self
 
-from exdbsql.schema.base.copies import replace
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.access import LARGE_OBJECT, PUBLIC, SUPERUSER, Access, Acl, Grant, ObjectKey, initial_acl
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
 PAGE_BYTES: Final = 2048

@@ -11,9 +11,9 @@ import hashlib
 import json
 from typing import Any, Final, NamedTuple
 
-from exdbsql.schema.base.persistent_map import EMPTY_MAP, PersistentMap
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.model.wire import table_to_wire
+from exdbsql.schema.structures.persistent_map import EMPTY_MAP, PersistentMap
 
 
 class StoredColumn(NamedTuple):

@@ -9,9 +9,9 @@ from dataclasses import field
 from operator import is_
 from typing import Any, Final
 
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.persistent_map import EMPTY_MAP, PersistentMap
 from exdbsql.schema.model.parts import NO_PARTS, Entry, Part, changed_entries
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.persistent_map import EMPTY_MAP, PersistentMap
 
 Term = tuple[Any, ...]
 """What entries are looked up by: a word and its arguments (:mod:`exdbsql.schema.model.dependencies`)."""

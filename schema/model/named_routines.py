@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING
 
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name, stored_name
-from exdbsql.schema.base.tokens import TokenKind, is_operator_symbol, scan
+from exdbsql.schema.lexer.identifiers import quote_name, split_identifiers
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, split_name, stored_name
+from exdbsql.schema.lexer.tokens import TokenKind, is_operator_symbol, scan
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import SearchPath, split_identifiers
+from exdbsql.schema.model.search_path import SearchPath
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 
 def own_path(routine: Routine) -> SearchPath:

@@ -9,10 +9,10 @@ from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 from zlib import crc32
 
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.catalogs.declarations import (
     stored_system_relation,
 )
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.types.catalog_types import CatalogType

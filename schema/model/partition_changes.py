@@ -1,9 +1,10 @@
 """Finds the leaves whose partition constraint differs between two dictionaries, and what such a change relies on."""
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.schema.model.changed_objects import changed_tables
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_tree import (
     ancestors_of,
     default_partition,
@@ -15,30 +16,27 @@ from exdbsql.schema.model.partition_tree import (
 from exdbsql.schema.model.partitions import Bound
 from exdbsql.schema.model.table import Table
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
-
 PARTITIONED: Final = ("partitioned",)
 """The term of all partitioned tables."""
 
 
-def has_partitioned_tables(dictionary: "Dictionary") -> bool:
+def has_partitioned_tables(dictionary: Dictionary) -> bool:
     """Whether a dictionary has any partition tree."""
     return PARTITIONED in dictionary.structure.entries
 
 
-def _place(dictionary: "Dictionary", table: Table | None) -> tuple[int, Bound] | None:
+def _place(dictionary: Dictionary, table: Table | None) -> tuple[int, Bound] | None:
     place = None if table is None else table.partition_of
     return None if place is None else (dictionary.tables[place.parent].id, place.bound)
 
 
-def _moved(before: "Dictionary", made: "Dictionary") -> list[tuple[Table | None, Table | None]]:
+def _moved(before: Dictionary, made: Dictionary) -> list[tuple[Table | None, Table | None]]:
     if not (has_partitioned_tables(before) or has_partitioned_tables(made)):
         return []
     return [(old, new) for old, new in changed_tables(before, made) if _place(before, old) != _place(made, new)]
 
 
-def narrowed_leaves(before: "Dictionary", made: "Dictionary") -> dict[int, Table]:
+def narrowed_leaves(before: Dictionary, made: Dictionary) -> dict[int, Table]:
     """The leaves whose rows may no longer fit, by ID, each with the new or default partition that it is part of."""
     found: dict[int, Table] = {}
     for _, new in _moved(before, made):
@@ -48,13 +46,13 @@ def narrowed_leaves(before: "Dictionary", made: "Dictionary") -> dict[int, Table
     return found
 
 
-def detached_leaves(before: "Dictionary", made: "Dictionary") -> set[int]:
+def detached_leaves(before: Dictionary, made: Dictionary) -> set[int]:
     """The IDs of the leaves that remain, but have left their place in a tree."""
     tops = [old for old, _ in _moved(before, made) if old is not None and old.partition_of is not None]
     return {leaf.id for top in tops for leaf in leaves_of(before, top) if made.table_by_id(leaf.id)}
 
 
-def deciding_bounds(dictionary: "Dictionary", table: Table) -> list[set[Bound]]:
+def deciding_bounds(dictionary: Dictionary, table: Table) -> list[set[Bound]]:
     """For a table and each ancestor, the bounds from which its partition constraint follows."""
     levels = []
     while table.partition_of is not None:
@@ -65,7 +63,7 @@ def deciding_bounds(dictionary: "Dictionary", table: Table) -> list[set[Bound]]:
     return levels
 
 
-def relied_on_tables(before: "Dictionary", after: "Dictionary", part: str, key: Any) -> Iterator[str]:
+def relied_on_tables(before: Dictionary, after: Dictionary, part: str, key: Any) -> Iterator[str]:
     """The tables whose definitions and direct partitions must stay as they are beside the change of an entry.
 
     A change of a table relies on that table, because it must reach all its partitions. A table that enters or leaves a
@@ -86,7 +84,7 @@ def relied_on_tables(before: "Dictionary", after: "Dictionary", part: str, key: 
             yield from (one.name for one in ancestors)
 
 
-def referenced_trees(after: "Dictionary", new: Table, old: Table | None = None) -> Iterator[str]:
+def referenced_trees(after: Dictionary, new: Table, old: Table | None = None) -> Iterator[str]:
     """The tables of the trees that a table references, except through the foreign keys that `old` has too."""
     for key in new.foreign_keys:
         parent = after.tables[key.parent]

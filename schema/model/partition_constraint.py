@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.partition_printer import value_sql
 from exdbsql.schema.model.partitions import Bound, PartitionKey, Unbounded
 from exdbsql.schema.types.sql_types import SqlType

@@ -1,14 +1,10 @@
 """Finds the key columns, indexes and triggers that the tables of a partition tree share."""
 
-from typing import TYPE_CHECKING
-
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.partition_tree import copy_of, partitions_of
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.triggers import Trigger
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 
 def key_columns(table: Table) -> list[str]:
@@ -17,7 +13,7 @@ def key_columns(table: Table) -> list[str]:
     return [name for one in parts for name in (referenced_columns(one.expression) if one.expression else [one.name])]
 
 
-def index_subtree_of(dictionary: "Dictionary", table: Table, name: str) -> list[tuple[Table, str]]:
+def index_subtree_of(dictionary: Dictionary, table: Table, name: str) -> list[tuple[Table, str]]:
     """An index or unique key and its copies at any depth, each after its table, level by level."""
     found = [(table, name)]
     for parent, original in found:
@@ -25,12 +21,12 @@ def index_subtree_of(dictionary: "Dictionary", table: Table, name: str) -> list[
     return found
 
 
-def table_of_index(dictionary: "Dictionary", name: str) -> Table | None:
+def table_of_index(dictionary: Dictionary, name: str) -> Table | None:
     """The table that has an index or a unique key of this name, or None."""
     index = dictionary.indexes.get(name)
     return dictionary.table_of_key(name) if index is None else dictionary.tables.get(index.table)
 
 
-def row_triggers(dictionary: "Dictionary", table: str) -> dict[str, Trigger]:
+def row_triggers(dictionary: Dictionary, table: str) -> dict[str, Trigger]:
     """The triggers of a table that its partitions copy, by name."""
     return {one.name: one for one in dictionary.triggers.get(table, ()) if one.for_each_row}

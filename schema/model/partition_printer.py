@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from itertools import cycle
 
-from exdbsql.schema.base.identifiers import quote_name, quote_text
+from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.model.partitions import Bound, KeyPart, PartitionKey, Unbounded
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 

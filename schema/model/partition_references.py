@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
 
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_tree import ancestors_of, copy_of, partitions_of, subtree_of
 from exdbsql.schema.model.table import ForeignKey, Table
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 
 def keys_to_rows(dictionary: Dictionary, name: str) -> Sequence[tuple[Table, ForeignKey]]:

@@ -1,16 +1,13 @@
 """Finds the relatives of a table in its partition tree, and the copies of indexes and foreign keys."""
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
-from exdbsql.schema.base.stored_names import bare_name, sibling_name
+from exdbsql.schema.lexer.stored_names import bare_name, sibling_name
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
-
-def partitions_of(dictionary: "Dictionary", table: Table) -> list[Table]:
+def partitions_of(dictionary: Dictionary, table: Table) -> list[Table]:
     """The direct partitions of a table, by ID."""
     if table.partition_key is None:
         return []
@@ -18,18 +15,18 @@ def partitions_of(dictionary: "Dictionary", table: Table) -> list[Table]:
     return sorted((dictionary.tables[name] for name in names), key=lambda one: one.id)
 
 
-def default_partition(dictionary: "Dictionary", table: Table) -> Table | None:
+def default_partition(dictionary: Dictionary, table: Table) -> Table | None:
     """The default partition of a table, or None."""
     names = dictionary.structure.keys(("default of", table.name), "tables")
     return dictionary.tables[names[0]] if names else None
 
 
-def parent_of(dictionary: "Dictionary", table: Table) -> Table | None:
+def parent_of(dictionary: Dictionary, table: Table) -> Table | None:
     """The table of which `table` is a partition, or None."""
     return None if table.partition_of is None else dictionary.tables[table.partition_of.parent]
 
 
-def ancestors_of(dictionary: "Dictionary", table: Table) -> list[Table]:
+def ancestors_of(dictionary: Dictionary, table: Table) -> list[Table]:
     """The parent of a table, its parent, and so on up to the root."""
     found = []
     while (parent := parent_of(dictionary, table)) is not None:
@@ -37,7 +34,7 @@ def ancestors_of(dictionary: "Dictionary", table: Table) -> list[Table]:
     return found
 
 
-def subtree_of(dictionary: "Dictionary", table: Table) -> list[Table]:
+def subtree_of(dictionary: Dictionary, table: Table) -> list[Table]:
     """A table and its partitions at any depth, level by level."""
     found = [table]
     for one in found:
@@ -45,12 +42,12 @@ def subtree_of(dictionary: "Dictionary", table: Table) -> list[Table]:
     return found
 
 
-def with_partitions(dictionary: "Dictionary", tables: Iterable[Table]) -> list[Table]:
+def with_partitions(dictionary: Dictionary, tables: Iterable[Table]) -> list[Table]:
     """Some tables and their partitions at any depth."""
     return [one for table in tables for one in subtree_of(dictionary, table)]
 
 
-def leaves_of(dictionary: "Dictionary", table: Table) -> list[Table]:
+def leaves_of(dictionary: Dictionary, table: Table) -> list[Table]:
     """The tables that store the rows of `table`. An ordinary table is its own leaf."""
     return [one for one in subtree_of(dictionary, table) if one.partition_key is None]
 
@@ -77,7 +74,7 @@ def original_of(partition: Table, copy: str, kind: str = "index") -> str | None:
     return next((sibling_name(place.parent, name) for name in names), None)
 
 
-def is_valid_index(dictionary: "Dictionary", table: Table, name: str) -> bool:
+def is_valid_index(dictionary: Dictionary, table: Table, name: str) -> bool:
     """Whether all leaves have a copy of an index or unique key. One that was created with ONLY may lack some."""
     todo = [(table, name)]
     for parent, original in todo:

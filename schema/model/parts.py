@@ -5,10 +5,10 @@ from itertools import compress
 from operator import attrgetter, is_not
 from typing import Any, Final, Protocol
 
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.persistent_map import EMPTY_MAP, PersistentMap
 from exdbsql.schema.model.access import Access
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.structures.persistent_map import EMPTY_MAP, PersistentMap
 
 Part = PersistentMap[Any, Any] | frozenset[Any]
 """A set stands for a map whose values are all True."""

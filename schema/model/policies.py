@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from enum import Enum
 from typing import Any, Final, Literal, NamedTuple
 
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.access import PUBLIC, SUPERUSER
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 Command = Literal["ALL", "SELECT", "INSERT", "UPDATE", "DELETE"]
 

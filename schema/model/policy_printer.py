@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from exdbsql.schema.base.identifiers import quote_name, quote_names, quote_text
+from exdbsql.schema.lexer.identifiers import quote_name, quote_names, quote_text
 from exdbsql.schema.model.access import PUBLIC
 from exdbsql.schema.model.policies import RowSecurity
 

@@ -16,9 +16,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import cache, partial
 from typing import Any, Final
 
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.stored_names import without_prefixes
 from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.model.access import ROUTINE_KINDS, SUPERUSER, ObjectKey, database_key, schema_key
 from exdbsql.schema.model.dependencies import key_term
 from exdbsql.schema.model.dictionary import Dictionary
@@ -31,6 +30,7 @@ from exdbsql.schema.model.parts import value_of
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.wire import column_to_wire
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 NUMBERED_PARTS: Final = ("tables", "sequences", "roles")
 _ONLY_FOR_LOOKUPS: Final = frozenset(

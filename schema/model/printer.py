@@ -7,8 +7,8 @@ the columns. A constraint's name is printed only if it differs from the default 
 from collections.abc import Iterable
 from dataclasses import replace
 
-from exdbsql.schema.base.identifiers import combined_name, quote_name, quote_names, quote_text
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.lexer.identifiers import combined_name, quote_name, quote_names, quote_text
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.conflict_policy import NO_POLICY, ConflictPolicy
 from exdbsql.schema.model.domains import create_domain_sql
 from exdbsql.schema.model.expressions import called_function

@@ -1,15 +1,15 @@
 """Normalizes the query of a view and finds the relations that it reads."""
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.overrides import bind_stored
-from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.stored_names import SYSTEM_SCHEMAS
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.expressions import types_below
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_query
 from exdbsql.schema.syntax.tree import children, find_all, walk
+from exdbsql.schema.versioning.overrides import bind_stored
 
 
 def canonical_query(text: str) -> str:

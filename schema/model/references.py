@@ -4,10 +4,10 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.identifiers import quote_name, quote_text, split_identifiers
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, SYSTEM_SCHEMAS, bare_name
-from exdbsql.schema.base.tokens import Token, TokenKind, scan
+from exdbsql.schema.lexer.identifiers import quote_name, quote_text, split_identifiers
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, SEPARATOR, SYSTEM_SCHEMAS, bare_name
+from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.queries import table_nodes
 from exdbsql.schema.model.stored_calls import trees
 from exdbsql.schema.syntax import nodes

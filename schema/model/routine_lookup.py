@@ -1,14 +1,13 @@
 """Finds the routine that DDL names, and the types of its signature."""
 
-from typing import TYPE_CHECKING
-
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name
-from exdbsql.schema.base.tokens import tokenize
 from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import did_you_mean
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, split_name
+from exdbsql.schema.lexer.tokens import tokenize
 from exdbsql.schema.model.dependencies import user_type
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routine_types import POLYMORPHIC, shown_type, user_type_name, user_type_text
 from exdbsql.schema.model.routines import Argument, Routine, RoutineName
 from exdbsql.schema.model.row_types import system_table
@@ -17,11 +16,8 @@ from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_OIDS
 from exdbsql.schema.types.type_names import stored_type_sql
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
-
-def resolved_type(dictionary: "Dictionary", text: str) -> str:
+def resolved_type(dictionary: Dictionary, text: str) -> str:
     """The type for a parsed one, which may be ``table.column%TYPE``. Raises 42704, 42P01 or 42703."""
     if text.endswith("%TYPE"):
         relation, _, name, *_ = (token.value for token in tokenize(text))
@@ -40,7 +36,7 @@ def resolved_type(dictionary: "Dictionary", text: str) -> str:
     return text
 
 
-def missing_type(dictionary: "Dictionary", text: str) -> str | None:
+def missing_type(dictionary: Dictionary, text: str) -> str | None:
     """The name in the text of a type, if no type or relation has it."""
     name = None if text.endswith("%TYPE") else user_type_name(text)
     if name is None or name in STANDARD_DOMAIN_OIDS or stored_system_relation(name):
@@ -48,7 +44,7 @@ def missing_type(dictionary: "Dictionary", text: str) -> str | None:
     return None if name in dictionary.types or name in dictionary.tables or name in dictionary.views else name
 
 
-def matching(dictionary: "Dictionary", wanted: RoutineName) -> list[Routine]:
+def matching(dictionary: Dictionary, wanted: RoutineName) -> list[Routine]:
     """The routines that a name may mean. The list of a procedure may include its outputs if it has no modes."""
     named = dictionary.routines.get(wanted.name, ())
     overloads = [one for one in named if (one.kind == "operator") == (wanted.kind == "operator")]
@@ -81,7 +77,7 @@ def support_calls(routine: Routine) -> dict[str, tuple[str, tuple[str, ...]]]:
     return {field: (name, types) for field, (name, types) in found.items() if name is not None}
 
 
-def support_functions(dictionary: "Dictionary", routine: Routine) -> dict[str, Routine]:
+def support_functions(dictionary: Dictionary, routine: Routine) -> dict[str, Routine]:
     """Those of `support_calls` that are routines. An exact match comes before a polymorphic one."""
     found = {}
     for field, (name, types) in support_calls(routine).items():
@@ -92,7 +88,7 @@ def support_functions(dictionary: "Dictionary", routine: Routine) -> dict[str, R
     return found
 
 
-def difference_function(dictionary: "Dictionary", made: SqlType) -> Routine | None:
+def difference_function(dictionary: Dictionary, made: SqlType) -> Routine | None:
     """The SUBTYPE_DIFF of a range type, if that is a routine."""
     overloads = dictionary.routines.get(made.difference or "", ()) if isinstance(made, RangeType) else ()
     return next((one for one in overloads if one.signature == f"{made.subtype}, {made.subtype}"), None)
@@ -115,7 +111,7 @@ def not_unique(wanted: RoutineName) -> ProgrammingError:
     return ProgrammingError(f'{kind} name "{written_name(wanted.name)}" is not unique', sqlstate="42725", hint=hint)
 
 
-def find_routine(dictionary: "Dictionary", wanted: RoutineName) -> Routine:
+def find_routine(dictionary: Dictionary, wanted: RoutineName) -> Routine:
     """The one routine that a name means. Raises 42883, 42725, 42809, or the errors of `resolved_type`."""
     found = matching(dictionary, wanted)
     if len(found) > 1:

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from itertools import count
 
-from exdbsql.schema.base.identifiers import quote_name, quote_names, quote_text, split_identifiers
-from exdbsql.schema.base.stored_names import SEPARATOR
+from exdbsql.schema.lexer.identifiers import quote_name, quote_names, quote_text, split_identifiers
+from exdbsql.schema.lexer.stored_names import SEPARATOR
 from exdbsql.schema.model.routines import Aggregation, Argument, Operation, Routine
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.triggers import Trigger

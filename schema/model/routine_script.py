@@ -6,10 +6,11 @@ other objects could close a cycle. Such a routine is first created with an empty
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
-from exdbsql.schema.base.stored_names import sibling_name
+from exdbsql.schema.lexer.stored_names import sibling_name
 from exdbsql.schema.model.dependencies import structural_terms, textual_terms
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.partition_members import row_triggers
 from exdbsql.schema.model.policy_printer import row_security_sql
@@ -22,9 +23,6 @@ from exdbsql.schema.model.routine_printer import (
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.types.range_types import RangeType
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
-
 
 class Item(NamedTuple):
     """The statements that create an entry. With an empty `part`, they only need all earlier items."""
@@ -34,7 +32,7 @@ class Item(NamedTuple):
     name: str = ""
 
 
-def with_routines_sql(dictionary: "Dictionary", items: list[Item]) -> list[str]:
+def with_routines_sql(dictionary: Dictionary, items: list[Item]) -> list[str]:
     """The statements of the items and of the routines, in an order in which a session accepts them."""
     if not dictionary.routines:
         return [item.sql for item in items]
@@ -74,7 +72,7 @@ def _terms(routine: Routine) -> list[Term]:
     return [term for term in found if term[0] != "schema"]
 
 
-def _without_cycle(dictionary: "Dictionary", routine: Routine) -> Routine:
+def _without_cycle(dictionary: Dictionary, routine: Routine) -> Routine:
     if routine.body_form == "string":
         return routine
     terms = textual_terms("routines", routine.name, (replace(routine, arguments=()),))
@@ -96,7 +94,7 @@ def _in_order(needs: list[set[int]], routines: int) -> Iterator[int]:
             yield first
 
 
-def triggers_sql(dictionary: "Dictionary") -> list[str]:
+def triggers_sql(dictionary: Dictionary) -> list[str]:
     """The statements for all triggers and policies, and for the tables whose foreign keys are disabled."""
     found = [sql for _, table in sorted(dictionary.tables.items()) for sql in unenforced_references_sql(table)]
     of_copies: list[str] = []

@@ -2,10 +2,10 @@
 
 from typing import Final
 
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import without_prefixes
-from exdbsql.schema.base.tokens import TokenKind, tokenize
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import without_prefixes
+from exdbsql.schema.lexer.tokens import TokenKind, tokenize
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.type_names import is_built_in, unreserved_folder
 

@@ -2,11 +2,11 @@
 
 from typing import Final, Literal, NamedTuple
 
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.stored_names import is_temporary_name, split_name
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import is_temporary_name, split_name
 from exdbsql.schema.model.access import SIGNATURE_SEPARATOR, ObjectKey
 from exdbsql.schema.model.routine_types import shown_type
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 INVALID_DEFINITION: Final = "42P13"
 

@@ -1,18 +1,14 @@
 """Decides to whom row-level security applies, and with which policies."""
 
-from typing import TYPE_CHECKING
-
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.access import PUBLIC, ObjectKey, denied
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.model.policies import Policy
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
-
-def is_restricted(dictionary: "Dictionary", table: str, role: str) -> bool:
+def is_restricted(dictionary: Dictionary, table: str, role: str) -> bool:
     """Whether the policies of a table decide which rows a role may use, as ``row_security_active`` tells."""
     security, access = dictionary.policies.get(table), dictionary.access
     if security is None or not security.is_enabled:
@@ -22,33 +18,33 @@ def is_restricted(dictionary: "Dictionary", table: str, role: str) -> bool:
     return security.is_forced or not access.owns(role, ObjectKey("table", table))
 
 
-def may_read_all_rows(dictionary: "Dictionary", table: str, role: str) -> bool:
+def may_read_all_rows(dictionary: Dictionary, table: str, role: str) -> bool:
     """Whether a role may see values that do not pass through a plan, such as statistics."""
     return dictionary.access.allows(role, ObjectKey("table", table), "SELECT") and not is_restricted(
         dictionary, table, role
     )
 
 
-def may_see_reported_rows(dictionary: "Dictionary", table: str, role: str) -> bool:
+def may_see_reported_rows(dictionary: Dictionary, table: str, role: str) -> bool:
     """Like `may_read_all_rows`, for errors and conflicts. They name a partition even if a statement used its parent."""
     above = ancestors_of(dictionary, dictionary.tables[table]) if table in dictionary.tables else ()
     is_hidden = any(is_restricted(dictionary, one.name, role) for one in above)
     return not is_hidden and may_read_all_rows(dictionary, table, role)
 
 
-def policies_of(dictionary: "Dictionary", table: str, role: str) -> list[Policy]:
+def policies_of(dictionary: Dictionary, table: str, role: str) -> list[Policy]:
     """The policies of a table that name PUBLIC, or a role whose privileges `role` has."""
     roles = {PUBLIC, *dictionary.access.memberships(role, inherited=True)}
     return [one for one in dictionary.policies[table].policies if not roles.isdisjoint(one.roles)]
 
 
-def require_unrestricted(dictionary: "Dictionary", table: str, role: str, operation: str) -> None:
+def require_unrestricted(dictionary: Dictionary, table: str, role: str, operation: str) -> None:
     """Raise 42501 if policies apply to a role. It guards each operation that uses all rows of a table."""
     if is_restricted(dictionary, table, role):
         raise would_be_affected(dictionary, table, role, operation)
 
 
-def would_be_affected(dictionary: "Dictionary", table: str, role: str, operation: str) -> ProgrammingError:
+def would_be_affected(dictionary: Dictionary, table: str, role: str, operation: str) -> ProgrammingError:
     """The error for an operation that must not omit rows."""
     error = denied(f'{operation} would be affected by row-level security policy for table "{bare_name(table)}"')
     if dictionary.access.owns(role, ObjectKey("table", table)):

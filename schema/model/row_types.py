@@ -2,12 +2,12 @@
 
 from functools import cache, lru_cache
 
-from exdbsql.schema.base.manifests import listing
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, split_name, stored_name
 from exdbsql.schema.catalogs.declarations import (
     SystemRelation,
     stored_system_relation,
 )
+from exdbsql.schema.extensions.manifests import listing
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, SEPARATOR, split_name, stored_name
 from exdbsql.schema.model.table import Column, Table, TableKind
 from exdbsql.schema.types.composite_types import Attribute, Composite, composite_type
 from exdbsql.schema.types.domain_types import base_and_domain

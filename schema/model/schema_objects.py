@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from exdbsql.schema.base.identifiers import quote_name, quote_text
-from exdbsql.schema.base.stored_names import schema_of
+from exdbsql.schema.lexer.identifiers import quote_name, quote_text
+from exdbsql.schema.lexer.stored_names import schema_of
 from exdbsql.schema.types.collations import icu_rule
 
 PARTS: Final = {"collation": "collations", "statistics": "statistics"}

@@ -7,10 +7,10 @@ comments. A table follows the tables that it references. Foreign keys that close
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, stored_schema
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, stored_schema
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.extensions import create_extension_sql
 from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.model.printer import (
@@ -33,11 +33,8 @@ from exdbsql.schema.types.nested_types import user_types
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
-
-def dictionary_sql(dictionary: "Dictionary", *, with_triggers: bool = True) -> list[str]:
+def dictionary_sql(dictionary: Dictionary, *, with_triggers: bool = True) -> list[str]:
     """The statements of the script; one text may hold several that belong together."""
     identities = {
         s.name: s
@@ -89,7 +86,7 @@ def _has_types(table: Table, waiting: Mapping[str, Table]) -> bool:
     return not any(name in waiting for column in table.columns for name in _row_types(column.type))
 
 
-def _namespaces_sql(dictionary: "Dictionary") -> list[str]:
+def _namespaces_sql(dictionary: Dictionary) -> list[str]:
     implied = {stored_schema(name, PUBLIC_SCHEMA) for name in dictionary.databases}
     script = [f"CREATE DATABASE {quote_name(name)};" for name in sorted(dictionary.databases) if name]
     script += [f"DROP SCHEMA {quote_name(name)};" for name in sorted(implied - dictionary.schemas)]
@@ -97,7 +94,7 @@ def _namespaces_sql(dictionary: "Dictionary") -> list[str]:
     return script + [sql for _, one in sorted(dictionary.extensions.items()) for sql in create_extension_sql(one)]
 
 
-def deepest_first(dictionary: "Dictionary", tables: Iterable[Table]) -> list[Table]:
+def deepest_first(dictionary: Dictionary, tables: Iterable[Table]) -> list[Table]:
     """The tables in their order, except that partitions precede their parents."""
     return sorted(tables, key=lambda table: -len(ancestors_of(dictionary, table)))
 

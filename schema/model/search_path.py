@@ -1,4 +1,4 @@
-"""Resolves the names that a session writes to stored names (:mod:`exdbsql.schema.base.stored_names`), and back."""
+"""Resolves the names that a session writes to stored names (:mod:`exdbsql.schema.lexer.stored_names`), and back."""
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -7,10 +7,14 @@ from functools import cached_property
 from typing import Final, NamedTuple
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name, quote_text
-from exdbsql.schema.base.identifiers import split_identifiers as split_identifiers  # noqa: PLC0414
-from exdbsql.schema.base.manifests import Manifest
-from exdbsql.schema.base.stored_names import (
+from exdbsql.schema.catalogs.declarations import (
+    SystemRelation,
+    find_system_relation,
+)
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.extensions.manifests import Manifest
+from exdbsql.schema.lexer.identifiers import quote_name, quote_text
+from exdbsql.schema.lexer.stored_names import (
     PUBLIC_SCHEMA,
     SEPARATOR,
     SYSTEM_SCHEMAS,
@@ -22,12 +26,7 @@ from exdbsql.schema.base.stored_names import (
     stored_schema,
     temporary_name,
 )
-from exdbsql.schema.base.tokens import TokenKind, tokenize
-from exdbsql.schema.catalogs.declarations import (
-    SystemRelation,
-    find_system_relation,
-)
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.tokens import TokenKind, tokenize
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.extensions import providers

@@ -6,11 +6,11 @@ The rules are those of PostgreSQL's CREATE SEQUENCE. The next value is not part 
 from dataclasses import replace
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.table import Sequence
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import BIGINT, SqlType
+from exdbsql.schema.versioning.overrides import overridable
 
 
 @lazy_dataclass(frozen=True)

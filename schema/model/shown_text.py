@@ -1,6 +1,6 @@
 """Spells the names in a stored text as a session would write them."""
 
-from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.collate_clauses import with_clauses
 from exdbsql.schema.model.extensions import providers
 from exdbsql.schema.model.references import Reference, references_in, replaced

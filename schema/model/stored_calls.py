@@ -4,16 +4,16 @@ from collections.abc import Iterator
 from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.identifiers import NOT_A_NAME
-from exdbsql.schema.base.overrides import bind_stored
-from exdbsql.schema.base.statements import split_statements
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, SYSTEM_SCHEMAS, stored_name
-from exdbsql.schema.base.tokens import scan, top_level
 from exdbsql.schema.errors import Error
+from exdbsql.schema.lexer.identifiers import NOT_A_NAME
+from exdbsql.schema.lexer.statements import split_statements
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, SEPARATOR, SYSTEM_SCHEMAS, stored_name
+from exdbsql.schema.lexer.tokens import scan, top_level
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_expression, parse_statement
 from exdbsql.schema.syntax.tree import find_all, walk
+from exdbsql.schema.versioning.overrides import bind_stored
 
 STATEMENT_WORDS: Final = ("select", "with", "values", "table", "insert", "update", "delete", "merge")
 

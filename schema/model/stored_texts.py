@@ -3,11 +3,11 @@
 from collections.abc import Callable, Iterator
 from typing import Any, Final, NamedTuple
 
-from exdbsql.schema.base.copies import replace
 from exdbsql.schema.model.policies import Policy
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.domain_types import Domain
 
 CODE_PARTS: Final = ("routines", "triggers", "policies")

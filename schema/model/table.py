@@ -10,10 +10,10 @@ from dataclasses import field, replace
 from enum import Enum
 from typing import Final, Literal
 
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.conflict_policy import NO_POLICY, ConflictPolicy
 from exdbsql.schema.model.partitions import PartitionKey, PartitionOf
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import BPCHAR, SqlType
 

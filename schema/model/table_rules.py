@@ -8,11 +8,9 @@ from collections.abc import Collection, Container, Iterable, Mapping
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import check_name, combined_name, did_you_mean
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.stored_names import SEPARATOR, bare_name, sibling_name
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import check_name, combined_name, did_you_mean
+from exdbsql.schema.lexer.stored_names import SEPARATOR, bare_name, sibling_name
 from exdbsql.schema.model.conflict_policy import NO_POLICY, not_distributed
 from exdbsql.schema.model.expressions import called_function, check_expression, referenced_columns
 from exdbsql.schema.model.extensions import is_member_call
@@ -28,9 +26,11 @@ from exdbsql.schema.model.table import (
     TableKind,
     UniqueKey,
 )
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.sql_types import JSON, SqlType
+from exdbsql.schema.versioning.overrides import overridable
 
 MAX_COLUMNS: Final = 1600
 MAX_KEY_COLUMNS: Final = 32

@@ -2,9 +2,9 @@
 
 from typing import Final, Literal
 
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.manifests import manifests
-from exdbsql.schema.base.stored_names import sibling_name
+from exdbsql.schema.extensions.manifests import manifests
+from exdbsql.schema.lexer.stored_names import sibling_name
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 Timing = Literal["BEFORE", "AFTER", "INSTEAD OF"]
 Event = Literal["INSERT", "UPDATE", "DELETE", "TRUNCATE"]

@@ -8,8 +8,7 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any
 
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.manifests import listing
+from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.model.conflict_policy import NO_POLICY, parse_policy
 from exdbsql.schema.model.partitions import partition_key_from_wire, partition_of_from_wire, partitioning_to_wire
 from exdbsql.schema.model.table import (
@@ -28,6 +27,7 @@ from exdbsql.schema.model.table import (
     UniqueKey,
     View,
 )
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
 from exdbsql.schema.types.nested_types import (
     PADDED,

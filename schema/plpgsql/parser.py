@@ -9,13 +9,13 @@ from contextlib import contextmanager
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.schema.plpgsql import commands, cursors, nodes
 from exdbsql.schema.plpgsql.conditions import OTHERS, states_of
 from exdbsql.schema.plpgsql.declarations import read_declarations
 from exdbsql.schema.plpgsql.source import SELECT, Heading, Source, Types
 from exdbsql.schema.syntax.reader import END, NUMBER
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import INTEGER, RECORD, TEXT
 
 MAX_DEPTH: Final = 64

@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple, Protocol
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.tokens import Token, TokenKind, scan, tokenize
 from exdbsql.schema.errors import Error, ProgrammingError
+from exdbsql.schema.lexer.tokens import Token, TokenKind, scan, tokenize
 from exdbsql.schema.plpgsql.nodes import Reference, Scope, Sql, Variable
 from exdbsql.schema.syntax.reader import END, PARAMETER, Reader
 from exdbsql.schema.types.composite_types import Attribute

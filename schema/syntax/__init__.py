@@ -1,4 +1,1 @@
-"""The SQL front end: text to a typed syntax tree (`nodes`), through `parse`.
-
-This package may import `schema.base`.
-"""
+"""The SQL front end: text to a typed syntax tree (`nodes`), through `parse`."""

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Final
 
-from exdbsql.schema.base.identifiers import FUNCTION_NAME_WORDS, RESERVED_WORDS
+from exdbsql.schema.lexer.identifiers import FUNCTION_NAME_WORDS, RESERVED_WORDS
 from exdbsql.schema.syntax import nodes, operands, operators, queries, sql_json
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.reader import STRING, Reader

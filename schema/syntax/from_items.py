@@ -2,11 +2,11 @@
 
 from typing import Final
 
-from exdbsql.schema.base.identifiers import FUNCTION_NAME_WORDS
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.lexer.identifiers import FUNCTION_NAME_WORDS
 from exdbsql.schema.syntax import nodes, operands, operators, queries, type_names
 from exdbsql.schema.syntax.nodes import FromItem
 from exdbsql.schema.syntax.reader import STRING, Reader
+from exdbsql.schema.threads.recursion import recursive
 
 _OUTER: Final[dict[str, nodes.JoinKind]] = {"left": "left", "right": "right", "full": "full"}
 _JOIN_WORDS: Final = frozenset({"join", "inner", "cross", "natural", "outer", *_OUTER})

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from difflib import SequenceMatcher
 from typing import Final
 
-from exdbsql.schema.base.tokens import Token
+from exdbsql.schema.lexer.tokens import Token
 
 _KEYWORDS: Final = (
     *("select", "from", "where", "group", "order", "by", "having", "limit", "offset", "fetch", "union", "intersect"),

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import field, fields
 from typing import Literal
 
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 LikeKind = Literal["like", "ilike", "similar"]
 JoinKind = Literal["inner", "left", "right", "full"]

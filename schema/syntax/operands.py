@@ -3,9 +3,9 @@
 import re
 from typing import Final
 
-from exdbsql.schema.base.escapes import decode_escapes, decode_unicode_escapes
-from exdbsql.schema.base.identifiers import FUNCTION_NAME_WORDS, NOT_A_NAME
-from exdbsql.schema.base.tokens import string_parts
+from exdbsql.schema.lexer.escapes import decode_escapes, decode_unicode_escapes
+from exdbsql.schema.lexer.identifiers import FUNCTION_NAME_WORDS, NOT_A_NAME
+from exdbsql.schema.lexer.tokens import string_parts
 from exdbsql.schema.syntax import calls, nodes, operators, queries, type_names
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.reader import NUMBER, PARAMETER, STRING, Reader, syntax_error

@@ -9,14 +9,14 @@ from collections.abc import Iterator
 from contextvars import ContextVar
 from typing import Any, Final, NamedTuple
 
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.recursion import recursive
-from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.base.tokens import OPERATOR_CHARACTERS, TokenKind, is_operator_symbol
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.tokens import OPERATOR_CHARACTERS, TokenKind, is_operator_symbol
 from exdbsql.schema.syntax import nodes, operands
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.reader import END, PARAMETER, STRING, Reader
 from exdbsql.schema.syntax.tree import same
+from exdbsql.schema.threads.recursion import recursive
+from exdbsql.schema.versioning.overrides import overridable
 
 OR, AND, NOT, IS, EQUALITY, ORDERING, PREDICATE, DISTANCE, MATCH, OTHER = range(1, 11)
 SUM, PRODUCT, POWER, AT, COLLATE, SIGN = range(11, 17)

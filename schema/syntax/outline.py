@@ -12,7 +12,7 @@ orders than PostgreSQL does, and stored views may depend on that.
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from exdbsql.schema.base.caches import text_cache
+from exdbsql.schema.memory.caches import text_cache
 
 _LEADING: Final = {
     "select": ("select", "into", "from"),

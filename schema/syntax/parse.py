@@ -8,17 +8,17 @@ from collections.abc import Callable
 from typing import Final, TypeVar
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.recursion import MOST_NESTED, too_complex
-from exdbsql.schema.base.statements import first_word
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.lexer.identifiers import did_you_mean
+from exdbsql.schema.lexer.statements import first_word
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.calls import read_call
 from exdbsql.schema.syntax.operators import read_expression
 from exdbsql.schema.syntax.queries import read_query, read_statement
 from exdbsql.schema.syntax.reader import END, Placeholders, Reader, syntax_error
+from exdbsql.schema.threads.recursion import MOST_NESTED, too_complex
+from exdbsql.schema.versioning.overrides import overridable
 
 __all__ = ["ParsedStatement", "Placeholders", "is_utility", "parse_expression", "parse_query", "parse_statement"]
 

@@ -3,12 +3,12 @@
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from exdbsql.schema.base.identifiers import NOT_A_BARE_LABEL
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.lexer.identifiers import NOT_A_BARE_LABEL
 from exdbsql.schema.syntax import calls, changes, from_items, nodes, operands, operators
 from exdbsql.schema.syntax.clauses import Clause, Contents, arranged, read_clauses
 from exdbsql.schema.syntax.nodes import Expression, Query
 from exdbsql.schema.syntax.reader import END, QUOTED, STRING, Reader, syntax_error
+from exdbsql.schema.threads.recursion import recursive
 
 _SET_OPERATORS: Final[dict[str, nodes.SetOperator]] = {"union": "UNION", "intersect": "INTERSECT", "except": "EXCEPT"}
 _QUALIFIED_ITEMS: Final = ([QUOTED, ".", QUOTED, ","], [QUOTED, ".", QUOTED, "from"])

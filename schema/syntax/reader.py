@@ -6,10 +6,10 @@ from dataclasses import field
 from typing import Final, Literal, Self, TypeVar
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import NOT_A_NAME
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.tokens import Token, TokenKind, scan, tokenize
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import NOT_A_NAME
+from exdbsql.schema.lexer.tokens import Token, TokenKind, scan, tokenize
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.misspellings import keyword_hint
 
 T = TypeVar("T")

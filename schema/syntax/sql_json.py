@@ -5,10 +5,10 @@ Their names are not reserved. A call that has only plain arguments stays an ordi
 
 from typing import Final
 
-from exdbsql.schema.base.recursion import recursive
-from exdbsql.schema.base.tokens import Token, TokenKind
+from exdbsql.schema.lexer.tokens import Token, TokenKind
 from exdbsql.schema.syntax import calls, nodes, operands, operators, queries, type_names
 from exdbsql.schema.syntax.reader import STRING, Reader, syntax_error
+from exdbsql.schema.threads.recursion import recursive
 
 QUERY_FUNCTIONS: Final = ("json_exists", "json_value", "json_query")
 AGGREGATES: Final = ("json_objectagg", "json_arrayagg")

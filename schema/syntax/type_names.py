@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.schema.base.identifiers import FUNCTION_NAME_WORDS
+from exdbsql.schema.lexer.identifiers import FUNCTION_NAME_WORDS
 from exdbsql.schema.syntax import nodes, operands
 from exdbsql.schema.syntax.reader import NUMBER, STRING, Reader
 

@@ -3,10 +3,10 @@
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from exdbsql.schema.base.identifiers import quote_name, quote_text
-from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.syntax import nodes
+from exdbsql.schema.threads.recursion import recursive
 
 Replace = Callable[[nodes.Node], str | None]
 

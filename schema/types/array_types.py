@@ -6,7 +6,7 @@ Values are :class:`exdbsql.schema.values.array.Array`. Lists and tuples are conv
 from collections.abc import Callable
 from typing import Any
 
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.array_text import format_array, parse_array
 from exdbsql.schema.values.conversion import Conversions, mismatch

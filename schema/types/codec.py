@@ -38,8 +38,8 @@ from typing import Any, Final
 
 import msgpack
 
-from exdbsql.schema.base.packers import Packers
 from exdbsql.schema.errors import DatabaseError, DataError, InternalError, ProtocolError
+from exdbsql.schema.memory.packers import Packers
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.nested_types import structure_from_wire, structure_to_wire
 from exdbsql.schema.types.registry import TYPES

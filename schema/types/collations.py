@@ -8,8 +8,8 @@ import re
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name
 
 CODE_POINT_COLLATIONS: Final = ("C", "POSIX", "ucs_basic", "default")
 ICU_SUFFIX: Final = "-x-icu"

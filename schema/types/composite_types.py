@@ -6,9 +6,9 @@ from functools import partial
 from typing import Any, Final, Literal, NamedTuple
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.text_types import value_to_text

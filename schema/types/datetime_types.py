@@ -11,7 +11,6 @@ from functools import lru_cache
 from typing import Any
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.number_types import has_invalid_padding
 from exdbsql.schema.values import date_style
@@ -24,6 +23,7 @@ from exdbsql.schema.values.session_zone import (
     with_zone,
     without_zone,
 )
+from exdbsql.schema.versioning.overrides import overridable
 
 MAX_SECOND_DIGITS = 6
 DATE_HINT = "Write dates as YYYY-MM-DD, e.g. '1999-01-08'."

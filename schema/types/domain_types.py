@@ -3,9 +3,9 @@
 from functools import partial
 from typing import NamedTuple
 
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import SqlType, array_of
 
 

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import MAX_NAME_BYTES, did_you_mean
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES, did_you_mean
 from exdbsql.schema.values.conversion import Conversions, mismatch, shortened
 from exdbsql.schema.values.enum_value import EnumValue
 

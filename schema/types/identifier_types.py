@@ -3,7 +3,7 @@
 from struct import Struct
 from typing import Any, Final
 
-from exdbsql.schema.base.identifiers import truncate_name
+from exdbsql.schema.lexer.identifiers import truncate_name
 from exdbsql.schema.types.number_types import integer_conversions
 from exdbsql.schema.types.registry import BinaryForm, Modifiers, TypeDefinition
 from exdbsql.schema.types.text_types import value_to_text

@@ -12,9 +12,9 @@ import sys
 from typing import Any, Final, NamedTuple
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.types.number_types import read_numeric
 from exdbsql.schema.values.json_text import whole_number
 

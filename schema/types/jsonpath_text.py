@@ -4,10 +4,10 @@ from decimal import Decimal
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.decimal_context import negated
-from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.threads.decimal_context import negated
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.jsonpath_syntax import Node, is_predicate, parse_path
 from exdbsql.schema.values.json_text import write
 

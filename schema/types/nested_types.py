@@ -6,7 +6,7 @@ A type holds its parts by value, so it can be encoded and decoded without a dict
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
-from exdbsql.schema.base.copies import replace
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.composite_types import Attribute, Composite, composite_type
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
 from exdbsql.schema.types.range_types import RangeType

@@ -18,9 +18,8 @@ from string import whitespace
 from typing import Any, TypeVar
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.decimal_context import new_context
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.decimal_context import new_context
 from exdbsql.schema.values.conversion import Conversions, mismatch, out_of_range, unreadable
 from exdbsql.schema.values.float_digits import double_for_real
 from exdbsql.schema.values.numbers import (
@@ -36,6 +35,7 @@ from exdbsql.schema.values.numbers import (
     without_exponent,
 )
 from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN, special
+from exdbsql.schema.versioning.overrides import overridable
 
 INTEGER_BITS = {"smallint": 16, "integer": 32, "bigint": 64}
 NUMERIC_MAX_PRECISION = 1000

@@ -10,11 +10,11 @@ from functools import partial
 from struct import pack, unpack_from
 from typing import Any, Final
 
-from exdbsql.schema.base.jenkins_hash import hash_bytes, integer_hasher
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.types.binary_numbers import NUMBER_FORMS
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.jenkins_hash import hash_bytes, integer_hasher
 
 Hasher = Callable[[Any], int]
 

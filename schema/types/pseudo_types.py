@@ -6,7 +6,7 @@ Their names are not reserved: a user-defined type or a table of the same name ta
 from collections.abc import Mapping
 from typing import Final
 
-from exdbsql.schema.base.tokens import tokenize
+from exdbsql.schema.lexer.tokens import tokenize
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.registry import TYPES

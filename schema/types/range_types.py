@@ -7,9 +7,9 @@ A value does not know the name of its type. All such types over one subtype shar
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.registry import TYPES, TypeDefinition
 from exdbsql.schema.types.sql_types import SqlType
 

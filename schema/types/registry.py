@@ -12,9 +12,9 @@ from itertools import chain
 from threading import RLock
 from typing import Any, Final, NamedTuple, Protocol
 
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.manifests import Manifest, manifests
 from exdbsql.schema.errors import InternalError
+from exdbsql.schema.extensions.manifests import Manifest, manifests
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.values.conversion import Conversions
 
 Size = int | Callable[[Any], int]

@@ -46,10 +46,10 @@ from decimal import Decimal
 from operator import attrgetter
 from typing import Any, Final
 
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import InternalError
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types import (
     acl_items,
     array_types,

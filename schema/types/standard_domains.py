@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-from exdbsql.schema.base.stored_names import split_name, stored_name
+from exdbsql.schema.lexer.stored_names import split_name, stored_name
 from exdbsql.schema.types.domain_types import Domain, DomainCheck
 from exdbsql.schema.types.sql_types import INTEGER, NAME, TIMESTAMPTZ, VARCHAR, SqlType, varchar
 

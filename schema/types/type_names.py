@@ -10,12 +10,11 @@ from types import MappingProxyType
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import did_you_mean, quote_name
-from exdbsql.schema.base.manifests import Manifest, install_hint, listing
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.stored_names import SEPARATOR
-from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.extensions.manifests import Manifest, install_hint, listing
+from exdbsql.schema.lexer.identifiers import did_you_mean, quote_name
+from exdbsql.schema.lexer.stored_names import SEPARATOR
+from exdbsql.schema.lexer.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.types import sql_types as t
 from exdbsql.schema.types.domain_types import Domain, base_and_domain
 from exdbsql.schema.types.identifier_types import OID_ALIASES
@@ -26,6 +25,7 @@ from exdbsql.schema.types.standard_domains import standard_domain
 from exdbsql.schema.types.text_types import MAX_LENGTH
 from exdbsql.schema.types.utility_reader import UtilityReader
 from exdbsql.schema.values.interval_fields import FIELDS
+from exdbsql.schema.versioning.overrides import overridable
 
 _NUMERIC: Final = ("numeric", "decimal", "dec")
 _TEXT_WITH_LENGTH: Final = ("varchar", "character", "char", "bpchar")

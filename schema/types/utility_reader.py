@@ -4,10 +4,10 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from types import MappingProxyType
 
-from exdbsql.schema.base.identifiers import NOT_A_NAME, check_name, quote_name
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, TEMPORARY_SCHEMA, temporary_name
-from exdbsql.schema.base.tokens import Token
 from exdbsql.schema.errors import Error
+from exdbsql.schema.lexer.identifiers import NOT_A_NAME, check_name, quote_name
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, SEPARATOR, TEMPORARY_SCHEMA, temporary_name
+from exdbsql.schema.lexer.tokens import Token
 from exdbsql.schema.syntax.reader import END, NUMBER, Reader
 from exdbsql.schema.types.sql_types import SqlType
 

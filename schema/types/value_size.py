@@ -9,7 +9,7 @@ from types import NoneType
 from typing import Any, Final
 from uuid import UUID
 
-from exdbsql.schema.base.size_limits import (
+from exdbsql.schema.memory.size_limits import (
     MAX_JSONB_BYTES,
     MAX_VALUE_BYTES,
     OBJECT_BYTES,

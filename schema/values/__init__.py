@@ -1,4 +1,1 @@
-"""Python classes and text formats of the SQL values that Python lacks.
-
-Within `schema`, it may import `sqlstate`, `errors`, `base`.
-"""
+"""Python classes and text formats of the SQL values that Python lacks."""

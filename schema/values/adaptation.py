@@ -14,8 +14,8 @@ from typing import Any, Final
 from uuid import UUID
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.array import MAX_DIMENSIONS
 from exdbsql.schema.values.interval import MONTHS_PER_YEAR, Interval, interval_out_of_range
 

@@ -14,8 +14,8 @@ from itertools import chain
 from typing import Any, Final, overload
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import yielding
 
 MAX_DIMENSIONS: Final = 6
 

@@ -9,9 +9,9 @@ from collections.abc import Callable
 from typing import Any, Final, NoReturn
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
-from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.memory.size_limits import checked_join
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.array import MAX_DIMENSIONS, Array, too_many_dimensions
 from exdbsql.schema.values.conversion import shortened
 

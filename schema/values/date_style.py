@@ -10,8 +10,8 @@ from datetime import tzinfo
 from typing import Any, Final, TypeVar
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 T = TypeVar("T")
 

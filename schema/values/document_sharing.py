@@ -15,8 +15,8 @@ from decimal import Decimal
 from itertools import repeat
 from typing import Any, Final
 
-from exdbsql.schema.base.gc_untracking import untrack, untrack_each
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.memory.gc_untracking import untrack, untrack_each
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.jsonb import NO_LAYOUT, Jsonb, Layout
 
 MOST_MEMBERS: Final = 64

@@ -9,7 +9,7 @@ from decimal import Decimal
 from math import frexp, inf, ldexp, nextafter
 from typing import Final
 
-from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.versioning.overrides import overridable
 
 _pack: Final = struct.Struct("<f").pack
 _EXACT_INTEGERS: Final = 2.0**53

@@ -11,8 +11,8 @@ import re
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.values import interval_units as units
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.interval import (

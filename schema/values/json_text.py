@@ -11,8 +11,8 @@ from decimal import Decimal
 from typing import Any, Final, NoReturn
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
-from exdbsql.schema.base.size_limits import (
+from exdbsql.schema.errors import DataError
+from exdbsql.schema.memory.size_limits import (
     OBJECT_BYTES,
     POINTER_BYTES,
     SMALL,
@@ -20,7 +20,7 @@ from exdbsql.schema.base.size_limits import (
     check_size,
     checked_join,
 )
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.numbers import format_numeric, parse_json_number
 

@@ -19,8 +19,8 @@ from operator import attrgetter, is_
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DatabaseError, DataError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.adaptation import adapt
 from exdbsql.schema.values.conversion import mismatch
 from exdbsql.schema.values.json_text import (

@@ -4,11 +4,11 @@ import math
 from decimal import ROUND_HALF_EVEN, Decimal, InvalidOperation
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.decimal_context import EXACT, new_context
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.decimal_context import EXACT, new_context
 from exdbsql.schema.values.float_digits import double_digits, real_digits
 from exdbsql.schema.values.special_numbers import special
+from exdbsql.schema.versioning.overrides import overridable
 
 # PostgreSQL: up to 131072 digits before the decimal point, up to 16383 after it.
 NUMERIC_MAX_EXPONENT = 131_071

@@ -11,9 +11,9 @@ from functools import total_ordering
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.memory.size_limits import checked_join
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.values.array import Array, element_order
 from exdbsql.schema.values.conversion import shortened
 

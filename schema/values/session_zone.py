@@ -8,8 +8,8 @@ from typing import Any, Final, TypeVar
 from zoneinfo import ZoneInfo
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.date_style import current
 from exdbsql.schema.values.time_zones import find_zone, iana_name, localized

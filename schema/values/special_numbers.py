@@ -11,7 +11,7 @@ from collections.abc import Callable
 from decimal import Context, Decimal
 from typing import Any, Final, Self
 
-from exdbsql.schema.base.decimal_context import new_context
+from exdbsql.schema.threads.decimal_context import new_context
 
 _QUIET: Final = new_context(prec=40, traps=[])
 _HASH: Final = hash("NaN")

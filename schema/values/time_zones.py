@@ -7,11 +7,11 @@ from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base import outside_data
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.values.conversion import shortened
+from exdbsql.schema.versioning import outside_data
+from exdbsql.schema.versioning.overrides import overridable
 
 _HOURS_EAST: Final[dict[float, str]] = {
     -10: "hst taht",

@@ -10,9 +10,9 @@ from time import time_ns
 from typing import Final
 from uuid import UUID
 
-from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.sqlstate import DATETIME_FIELD_OVERFLOW
+from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.interval_arithmetic import add_interval
 

@@ -3,7 +3,7 @@ r"""Commands that show or edit a definition: ``\sv``, ``\ev`` and ``\ef``."""
 from functools import partial
 from typing import Final
 
-from exdbsql.schema.base.statements import is_complete
+from exdbsql.schema.lexer.statements import is_complete
 from exdbsql.shell.commands.describe import GROUP
 from exdbsql.shell.commands.files import edited_text
 from exdbsql.shell.commands.registry import Command

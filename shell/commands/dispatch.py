@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from itertools import pairwise
 
-from exdbsql.schema.base.statements import outside_bodies, split_statements
 from exdbsql.schema.errors import Error
+from exdbsql.schema.lexer.statements import outside_bodies, split_statements
 from exdbsql.shell.commands import conditionals, registry
 from exdbsql.shell.commands.registry import Command, Invocation
 from exdbsql.shell.connection.link import CannotConnectError, ConnectionLostError

@@ -11,7 +11,7 @@ import click
 
 from exdbsql.commands.copy.replaced_file import replacing
 from exdbsql.dbapi.connection import Connection
-from exdbsql.schema.base.local_paths import local_path, refuse_url
+from exdbsql.schema.files.local_paths import local_path, refuse_url
 from exdbsql.shell.commands.registry import Command
 from exdbsql.shell.commands.variables import assign, unquote
 from exdbsql.shell.execution import executor

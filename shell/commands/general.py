@@ -2,8 +2,8 @@
 
 import time
 
-from exdbsql.schema.base.identifiers import quote_name, quote_text
-from exdbsql.schema.base.passwords import make_verifier
+from exdbsql.schema.credentials.passwords import make_verifier
+from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.shell.commands.registry import Command
 from exdbsql.shell.commands.variables import expanded
 from exdbsql.shell.connection.link import CannotConnectError

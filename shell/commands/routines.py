@@ -4,7 +4,7 @@ import re
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.schema.base.manifests import manifests
+from exdbsql.schema.extensions.manifests import manifests
 from exdbsql.shell.commands.describe import GROUP, fits_in
 from exdbsql.shell.commands.registry import Command
 from exdbsql.shell.execution import executor

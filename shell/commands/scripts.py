@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from exdbsql.commands.copy.records import END_OF_DATA
-from exdbsql.schema.base.encodings import BYTE_ORDER_MARK
-from exdbsql.schema.base.statements import Splitter
-from exdbsql.schema.base.tokens import scan
+from exdbsql.schema.files.encodings import BYTE_ORDER_MARK
+from exdbsql.schema.lexer.statements import Splitter
+from exdbsql.schema.lexer.tokens import scan
 from exdbsql.shell.commands import registry
 from exdbsql.shell.connection.words import command_place, words
 from exdbsql.shell.execution.context import CommandError, Context, Outcome

@@ -28,8 +28,8 @@ from exdbsql.common.address import (
     parse_target,
     split_url,
 )
-from exdbsql.schema.base.local_paths import refuse_url
 from exdbsql.schema.errors import InterfaceError
+from exdbsql.schema.files.local_paths import refuse_url
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.shell.connection.database import Connection
 from exdbsql.shell.connection.link import Link

@@ -1,6 +1,6 @@
 """The tokens of unfinished SQL as the shell needs them for completion, confirmation prompts and variables.
 
-:mod:`exdbsql.schema.base.tokens` finds them. An unterminated string, name or comment extends to the end of the text.
+:mod:`exdbsql.schema.lexer.tokens` finds them. An unterminated string, name or comment extends to the end of the text.
 """
 
 from collections import deque
@@ -8,9 +8,9 @@ from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from exdbsql.schema.base.identifiers import quote_text
-from exdbsql.schema.base.statements import Splitter, defines_routine, outside_bodies
-from exdbsql.schema.base.tokens import Token, TokenKind, scan
+from exdbsql.schema.lexer.identifiers import quote_text
+from exdbsql.schema.lexer.statements import Splitter, defines_routine, outside_bodies
+from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
 
 _KINDS: Final = {
     TokenKind.WORD: "name",

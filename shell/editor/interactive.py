@@ -15,8 +15,8 @@ from prompt_toolkit.key_binding import KeyBindings, KeyPressEvent
 from prompt_toolkit.shortcuts import CompleteStyle
 from prompt_toolkit.styles import Style
 
-from exdbsql.schema.base.statements import is_complete
 from exdbsql.schema.errors import Error
+from exdbsql.schema.lexer.statements import is_complete
 from exdbsql.shell.commands import registry
 from exdbsql.shell.commands.dispatch import Dispatcher
 from exdbsql.shell.connection.words import command_place

@@ -8,7 +8,7 @@ from prompt_toolkit.formatted_text import StyleAndTextTuples
 from prompt_toolkit.formatted_text.utils import split_lines
 from prompt_toolkit.lexers import Lexer
 
-from exdbsql.schema.base.tokens import TokenKind, scan
+from exdbsql.schema.lexer.tokens import TokenKind, scan
 from exdbsql.shell.commands import registry
 from exdbsql.shell.connection.words import dollar_bodies, kind_of
 from exdbsql.shell.editor.vocabulary import KEYWORDS

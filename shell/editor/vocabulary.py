@@ -36,7 +36,7 @@ def function_names() -> tuple[str, ...]:
     from exdbsql.engine.query.binder.functions.special_functions import FORMS
     from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
     from exdbsql.engine.query.functions.registry import REGISTRY
-    from exdbsql.schema.base.manifests import manifests
+    from exdbsql.schema.extensions.manifests import manifests
 
     names = {*REGISTRY.functions, *AGGREGATE_NAMES, *WINDOW_FUNCTIONS, *FORMS}
     names.update(name for one in manifests() for name in one.functions)

@@ -21,11 +21,11 @@ from exdbsql.commands.copy.replaced_file import replacing
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.common.result import Result, result_of
 from exdbsql.dbapi.connection import Connection
-from exdbsql.schema.base.encodings import BYTE_ORDER_MARK
-from exdbsql.schema.base.local_paths import refuse_url
-from exdbsql.schema.base.statements import first_word
-from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.errors import Error
+from exdbsql.schema.files.encodings import BYTE_ORDER_MARK
+from exdbsql.schema.files.local_paths import refuse_url
+from exdbsql.schema.lexer.statements import first_word
+from exdbsql.schema.lexer.tokens import TokenKind, tokenize
 from exdbsql.shell.execution.context import CommandError, Context
 from exdbsql.shell.execution.script_lines import Lines
 

@@ -16,7 +16,7 @@ from exdbsql.commands.copy.writing import RowWriter
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.query.binder.system.catalog_source import BoundSource
 from exdbsql.engine.query.catalog.object_names import ObjectNames
-from exdbsql.schema.base.identifiers import quote_names
+from exdbsql.schema.lexer.identifiers import quote_names
 from exdbsql.schema.model.dump_script import DumpScript, large_object_script
 from exdbsql.schema.model.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS
 from exdbsql.schema.model.table import Table, TableKind

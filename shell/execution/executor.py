@@ -9,9 +9,9 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
-from exdbsql.schema.base.encodings import python_encoding
-from exdbsql.schema.base.statements import split_statements
 from exdbsql.schema.errors import Error
+from exdbsql.schema.files.encodings import python_encoding
+from exdbsql.schema.lexer.statements import split_statements
 from exdbsql.shell.connection import guard
 from exdbsql.shell.connection.database import Result, ResultColumn
 from exdbsql.shell.connection.link import CannotConnectError, ConnectionLostError

@@ -9,9 +9,9 @@ from exdbsql.dbapi.bulk_insert import copy_batches, match_columns, stored_column
 from exdbsql.dbapi.connection import Connection
 from exdbsql.dbapi.range_indexes import range_indexes, with_indexes
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.identifiers import quote_names
-from exdbsql.schema.base.tokens import tokenize
 from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_names
+from exdbsql.schema.lexer.tokens import tokenize
 from exdbsql.shell.render.progress import progress_bar
 
 # isort: split

@@ -8,7 +8,7 @@ import io
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
-from exdbsql.schema.base.encodings import BYTE_ORDER_MARK, LONGEST_MARK, marked_encoding
+from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, LONGEST_MARK, marked_encoding
 
 
 class ScriptEncodingError(UnicodeError):

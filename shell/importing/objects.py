@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from itertools import takewhile
 from typing import Final, NamedTuple
 
-from exdbsql.schema.base.tokens import Token, scan
+from exdbsql.schema.lexer.tokens import Token, scan
 from exdbsql.shell.importing.steps import Definition, Name
 from exdbsql.shell.importing.translation.names import qualified
 

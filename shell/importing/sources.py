@@ -14,9 +14,9 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
 
-from exdbsql.schema.base.encodings import BYTE_ORDER_MARK, marked_encoding
-from exdbsql.schema.base.local_paths import refuse_url
 from exdbsql.schema.errors import DataError, Error, InterfaceError
+from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, marked_encoding
+from exdbsql.schema.files.local_paths import refuse_url
 from exdbsql.shell.importing.steps import Options, Plan
 
 _HEAD_BYTES: Final = 64 * 1024

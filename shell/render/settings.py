@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from exdbsql.schema.base.encodings import decode_file
+from exdbsql.schema.files.encodings import decode_file
 
 FORMATS = ("table", "vertical", "csv", "tsv", "json", "jsonl", "markdown", "unaligned")
 HUMAN_FORMATS = frozenset({"table", "vertical"})

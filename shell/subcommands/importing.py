@@ -36,7 +36,7 @@ def _parse_delimiter(_context: click.Context, _option: click.Parameter, value: s
 
 
 def _parse_encoding(_context: click.Context, _option: click.Parameter, value: str | None) -> str | None:
-    from exdbsql.schema.base.encodings import python_encoding
+    from exdbsql.schema.files.encodings import python_encoding
 
     if value is None:
         return None
@@ -118,7 +118,7 @@ def import_(
 def _place(target: str) -> str:
     """Returns the argument for `connect`. Unlike in the shell, a bare word is a folder."""
     from exdbsql.common.address import is_remote_target
-    from exdbsql.schema.base.local_paths import refuse_url
+    from exdbsql.schema.files.local_paths import refuse_url
 
     if is_remote_target(target) or re.fullmatch(r"[^/]+:\d+", target):
         return locate(target)

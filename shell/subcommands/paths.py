@@ -16,7 +16,7 @@ class LocalPath(click.Path):
         super().__init__(path_type=Path, **checks)
 
     def convert(self, value: str | os.PathLike[str], param: click.Parameter | None, ctx: click.Context | None) -> Any:
-        from exdbsql.schema.base.local_paths import local_path
+        from exdbsql.schema.files.local_paths import local_path
 
         assert param is not None
         name = param.opts[-1] if isinstance(param, click.Option) else param.human_readable_name.strip("[]")

@@ -14,7 +14,7 @@ from exdbsql.auth.authenticator import AuthPolicy
 from exdbsql.common.address import Address
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.base.passwords import make_verifier
+from exdbsql.schema.credentials.passwords import make_verifier
 from exdbsql.server.service import SqlService
 
 BIN = os.environ.get("EXDBSQL_POSTGRESQL_18_BIN")

@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping, Sequence
 import msgpack
 
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.shipment import Change, Inventory, TableShipment
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.shipment import Change, Inventory, TableShipment
 from exdbsql.schema.errors import ConflictError, IntegrityError, ProgrammingError
 from exdbsql.schema.model.difference import Sides
 

@@ -10,7 +10,6 @@ from itertools import chain
 from pathlib import Path
 
 import exdbsql
-from exdbsql.schema.base.manifests import extensions, manifests
 from exdbsql.schema.model.access import PRIVILEGES
 from exdbsql.schema.model.parts import PARTS
 
@@ -32,6 +31,8 @@ def classes():
 
 
 def functions():
+    from exdbsql.schema.base.manifests import manifests  # its path in the release
+
     calls = import_module("exdbsql.engine.query.binder.calls")
     names = {*calls.FORMS, *calls.AGGREGATE_NAMES, *calls.WINDOW_FUNCTIONS, *calls.REGISTRY.functions}
     yield "functions", names.union(*(one.functions for one in manifests()))
@@ -56,6 +57,8 @@ def columns_of(connection, *statements):
 
 def sections(types, relations):
     """This runs in the release, which cannot list all its types and relations. It tries those of this version."""
+    from exdbsql.schema.base.manifests import extensions  # its path in the release
+
     yield from {"parts": PARTS, "extensions": extensions(), "objects": PRIVILEGES}.items()
     with exdbsql.connect() as connection:
         for name in extensions():
@@ -82,6 +85,8 @@ def record(types, relations):
 
 
 def main():
+    from exdbsql.schema.extensions.manifests import extensions
+
     sys.path += [str(HERE.parent), str(HERE.parent.parent / "examples")]
     with exdbsql.connect() as connection:
         for name in extensions():

@@ -39,7 +39,7 @@ def test_few_modules_ask_for_overrides_or_set_them():
         "engine/query/binder/definitions.py",
         "engine/txn/rebuilds.py",
         "exdbsql/database/startup_schema.py",
-        "schema/base/overrides.py",
+        "schema/versioning/overrides.py",
         "schema/model/dictionary.py",
     }
 
@@ -52,7 +52,7 @@ def test_each_overridable_function_has_a_replacement_and_none_is_added():
 
 
 def _is_marked(function):
-    return getattr(function, "__globals__", {}).get("__name__") == "exdbsql.schema.base.overrides"
+    return getattr(function, "__globals__", {}).get("__name__") == "exdbsql.schema.versioning.overrides"
 
 
 def test_the_signatures_of_level_1_still_exist():

@@ -43,7 +43,7 @@ MIXED_STRINGS = [
 ]
 UNDER_LEVEL_1 = """
 from exdbsql.engine.compat.rules import LEVEL_1_RULES
-from exdbsql.schema.base import overrides
+from exdbsql.schema.versioning import overrides
 from contextvars import ContextVar
 overrides._active = ContextVar("overrides", default=LEVEL_1_RULES)
 """

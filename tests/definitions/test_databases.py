@@ -8,9 +8,9 @@ import pytest
 import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.base.stored_names import stored_name
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.ddl.resolution import resolved_ddl
+from exdbsql.schema.lexer.stored_names import stored_name
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.types import codec

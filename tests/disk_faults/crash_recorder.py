@@ -150,7 +150,7 @@ def without_syncs():
     """Skip real syncs, which only cost time here."""
     with (
         patch.multiple(os, create=True, **dict.fromkeys(SYNCS, lambda _: None)),
-        patch("exdbsql.schema.base.disk_sync.fcntl", None),
+        patch("exdbsql.schema.files.disk_sync.fcntl", None),
     ):
         yield
 

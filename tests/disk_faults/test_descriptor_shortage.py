@@ -14,7 +14,7 @@ import exdbsql
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError, disk_error
 from exdbsql.engine.placement import settings
-from exdbsql.schema.base import shortages
+from exdbsql.schema.files import shortages
 from waiting import eventually
 
 pytestmark = pytest.mark.slow

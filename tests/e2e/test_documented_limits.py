@@ -7,7 +7,7 @@ import pytest
 
 import exdbsql
 from documents import DOCUMENTS, ROOT
-from exdbsql.schema.base.statements import split_statements
+from exdbsql.schema.lexer.statements import split_statements
 
 TABLE = "CREATE TABLE t (id int PRIMARY KEY, a text); INSERT INTO t VALUES (1, 'x');"
 NOCASE = "CREATE COLLATION ci (provider = icu, locale = 'und-u-ks-level2', deterministic = false);"

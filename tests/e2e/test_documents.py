@@ -11,7 +11,7 @@ import pytest
 
 import exdbsql
 from documents import DOCUMENTS, ROOT, Block, Session, blocks_of, check_output, commands_of, session
-from exdbsql.schema.base.statements import split_statements
+from exdbsql.schema.lexer.statements import split_statements
 from loopback import ports_free
 
 DEFAULT_PORTS = [*range(5500, 5504), *range(5600, 5604)]

@@ -18,7 +18,7 @@ CREATE CONSTRAINT TRIGGER t AFTER UPDATE ON wide INITIALLY DEFERRED FOR EACH ROW
 
 THREADS = """
 from threading import Barrier, Thread
-from exdbsql.schema.base.allocator import release_free_memory, use_one_arena
+from exdbsql.schema.memory.allocator import release_free_memory, use_one_arena
 from exdbsql.session.limits.process_memory import resident_bytes
 
 def work():

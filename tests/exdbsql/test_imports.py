@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import exdbsql
-from exdbsql.schema.base.version import PACKAGE_VERSION
+from exdbsql.schema.versioning.version import PACKAGE_VERSION
 
 REPORT = """
 import atexit, sys

@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 from shell_terminal import Terminal
 
-from exdbsql.schema.base.passwords import derive_keys, parse_verifier, password_forms
+from exdbsql.schema.credentials.passwords import derive_keys, parse_verifier, password_forms
 from exdbsql.shell.cli import main
 from exdbsql.shell.connection.link import Link
 

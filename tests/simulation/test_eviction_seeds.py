@@ -8,8 +8,8 @@ from exdbsql.cluster.exchange.evict import Evict
 from exdbsql.engine.replication import eviction
 from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.clearances import Clearances
-from exdbsql.schema.base.dot_set import DotSet
-from exdbsql.schema.base.knowledge import Knowledge
+from exdbsql.schema.distribution.dot_set import DotSet
+from exdbsql.schema.distribution.knowledge import Knowledge
 
 
 def is_one_ahead(receiver, dot, row):

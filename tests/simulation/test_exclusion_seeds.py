@@ -11,8 +11,8 @@ from exdbsim.runs import first_failure, run_seed
 from exdbsql.cluster.features import LOCK_EPOCHS
 from exdbsql.cluster.locks.overlap import ALL, OverlappingKeys
 from exdbsql.engine.txn.writes.references import set_constraints
-from exdbsql.schema.base.lock_modes import EXCLUSION, EXCLUSIVE
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.isolation.lock_modes import EXCLUSION, EXCLUSIVE
 from exdbsql.schema.types.type_names import parse_type
 
 ONCE = "CONSTRAINT once EXCLUDE USING gist (during WITH &&, int4range(room, room + 1) WITH =) WHERE (id >= 0)"

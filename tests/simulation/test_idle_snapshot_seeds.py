@@ -8,8 +8,8 @@ from exdbsim.engine_machine import EngineMachine
 from exdbsim.runs import first_failure, run_seed
 from exdbsql.engine.txn import idle_snapshots
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 
 SEEDS = [pytest.param(range(2), marks=pytest.mark.slow), pytest.param(range(2, 40), marks=pytest.mark.soak)]
 

@@ -9,8 +9,8 @@ from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
 from exdbsql.cluster.features import ENTRY_INDEX_KEYS
 from exdbsql.engine.txn import constraints
-from exdbsql.schema.base import outside_data
 from exdbsql.schema.values import time_zones
+from exdbsql.schema.versioning import outside_data
 from logged_ddl import execute_ddl
 
 DAY = "(began AT TIME ZONE 'Simulated/Place')::date"
@@ -107,7 +107,7 @@ def test_nodes_agree_and_their_indexes_have_their_own_keys(seeds):
         ("engine.txn.claims.Claims.violation", lambda _, store, rows, *keys: constraints.newest_violation(store, rows)),
         ("engine.txn.claims.Claims.remember", lambda *_: None),
         ("engine.ddl.ddl_commits._check_unchanged", lambda *_: None),
-        ("schema.base.outside_data.matches", lambda stamp: True),
+        ("schema.versioning.outside_data.matches", lambda stamp: True),
     ],
 )
 def test_a_broken_rule_is_found(monkeypatch, rule, broken):

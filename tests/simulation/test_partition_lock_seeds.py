@@ -13,7 +13,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.ddl import truncation
-from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK
+from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK
 from exdbsql.session.locking.lock_owner import LockOwner
 from exdbsql.session.transactions import statement_restart
 

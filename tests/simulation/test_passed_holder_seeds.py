@@ -6,7 +6,7 @@ import pytest
 
 from exdbsql.cluster.locks.overlap import ALL
 from exdbsql.cluster.locks.table import GRANTED, LockRequest, LockTable
-from exdbsql.schema.base.lock_modes import CONFLICTS, FOR_UPDATE, KEY_SHARE, REPLACED, SHARED, UPDATED
+from exdbsql.schema.isolation.lock_modes import CONFLICTS, FOR_UPDATE, KEY_SHARE, REPLACED, SHARED, UPDATED
 
 
 def run_seed(seed):

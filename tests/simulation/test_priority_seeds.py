@@ -6,7 +6,7 @@ import pytest
 
 from exdbsql.cluster.locks.overlap import ALL
 from exdbsql.cluster.locks.table import DEADLOCK, WAITING, LockRequest, LockTable
-from exdbsql.schema.base.lock_modes import PRIORITY, UPDATED
+from exdbsql.schema.isolation.lock_modes import PRIORITY, UPDATED
 
 SPACE = ("row", 1)
 

@@ -8,7 +8,7 @@ from exdbsql.cluster.locks.client import LockClient
 from exdbsql.cluster.locks.server import LockServer
 from exdbsql.cluster.locks.table import LockTable
 from exdbsql.cluster.locks.weak import WeakLocks
-from exdbsql.schema.base.lock_modes import AWAIT_WRITERS, UNREPORTED
+from exdbsql.schema.isolation.lock_modes import AWAIT_WRITERS, UNREPORTED
 
 
 @pytest.mark.parametrize("seed", range(20))

@@ -6,10 +6,10 @@ from dataclasses import replace
 from typing import Final
 
 from exdbsql.engine.compat.level_1.renames import type_references
-from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.changes.alter_changes import alter_table
 from exdbsql.schema.changes.type_rules import enum_of
 from exdbsql.schema.errors import Error
+from exdbsql.schema.lexer.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.model.ddl_actions import DropColumn, SetType
 from exdbsql.schema.model.ddl_statements import (
     AlterTable,

@@ -8,8 +8,8 @@ from exdbsql.engine.compat.level_1 import grammar
 from exdbsql.engine.compat.level_1.old_spellings import closing
 from exdbsql.engine.query.binder.scalars.texts import MATCH_OPERATORS
 from exdbsql.engine.query.binder.system.catalog_functions import system_type_name
-from exdbsql.schema.base import tokens as lexer
-from exdbsql.schema.base.tokens import Token, TokenKind
+from exdbsql.schema.lexer import tokens as lexer
+from exdbsql.schema.lexer.tokens import Token, TokenKind
 from exdbsql.schema.syntax import nodes, operators, parse
 from exdbsql.schema.syntax.reader import Reader
 from exdbsql.schema.syntax.tree import walk

@@ -11,7 +11,7 @@ from exdbsql.engine.query.library import text_values
 from exdbsql.engine.query.parser import lexical
 from exdbsql.engine.query.runtime import regular_expressions
 from exdbsql.engine.query.runtime import text as matching
-from exdbsql.schema.base.caches import text_cache
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.types import datetime_types, number_types
 from exdbsql.schema.values import float_digits, time_zones
 from exdbsql.schema.values.infinity import Infinite

@@ -7,8 +7,8 @@ from typing import Any, Final
 
 from exdbsql.engine.compat import allow_list
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
-from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.ddl import alter, constraints, parser
+from exdbsql.schema.lexer.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.model import table_rules
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, SetType

@@ -6,8 +6,8 @@ from typing import Final
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
 from exdbsql.engine.compat.level_1.old_spellings import complete_tree, in_current_spelling
 from exdbsql.engine.compat.level_1.query_check import unknown_syntax
-from exdbsql.schema.base import identifiers
-from exdbsql.schema.base.tokens import Token
+from exdbsql.schema.lexer import identifiers
+from exdbsql.schema.lexer.tokens import Token
 from exdbsql.schema.syntax import nodes, parse
 from exdbsql.schema.syntax.queries import read_statement
 from exdbsql.schema.syntax.reader import END, Reader

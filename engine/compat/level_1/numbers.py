@@ -9,8 +9,8 @@ from exdbsql.engine.compat.level_1 import templates
 from exdbsql.engine.query.library import number_patterns, number_reading, number_values, numeric_functions
 from exdbsql.engine.query.library.array_values import open_bounds
 from exdbsql.engine.query.runtime import arithmetic
-from exdbsql.schema.base.decimal_context import new_context
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.decimal_context import new_context
 from exdbsql.schema.types.number_types import read_numeric, with_any_digits
 from exdbsql.schema.values.numbers import without_exponent
 

@@ -7,7 +7,7 @@ current grammar reads them, and `complete_tree` gives the resulting nodes their 
 from dataclasses import fields, replace
 from typing import Any, Final
 
-from exdbsql.schema.base.tokens import Token, TokenKind
+from exdbsql.schema.lexer.tokens import Token, TokenKind
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import walk
 

@@ -9,8 +9,8 @@ from exdbsql.engine.query.runtime import regular_expressions
 from exdbsql.engine.query.runtime.posix_syntax import ASCII_CLASSES, PatternReader
 from exdbsql.engine.query.runtime.regular_expressions import Expression, compiled
 from exdbsql.engine.query.runtime.text import check_escape
-from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.memory.caches import text_cache
 
 _REFERENCE: Final = re.compile(r"\\(\d|&|\\)")
 _PREFIX: Final = re.compile(r"\*\*\*|\(\?[a-zA-Z]+\)")

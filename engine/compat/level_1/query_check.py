@@ -5,7 +5,7 @@ from typing import Final
 
 from exdbsql.engine.compat import allow_list
 from exdbsql.engine.query.binder.queries.with_clause import free_names
-from exdbsql.schema.base.tokens import CODE_POINT_COMPARISONS
+from exdbsql.schema.lexer.tokens import CODE_POINT_COMPARISONS
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.reader import Reader
 from exdbsql.schema.syntax.tree import walk

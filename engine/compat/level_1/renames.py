@@ -4,13 +4,12 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
-from exdbsql.schema.base.identifiers import quote_name, quote_text
-from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.changes import view_dependencies
+from exdbsql.schema.lexer.identifiers import quote_name, quote_text, split_identifiers
+from exdbsql.schema.lexer.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.model.canonical import KEYWORDS, canonical_tokens
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import replaced
-from exdbsql.schema.model.search_path import split_identifiers
 from exdbsql.schema.model.stored_texts import StoredText
 
 _TYPES_BEFORE_STRINGS: Final = frozenset(["date", "time", "timestamp", "interval", "timestamptz"])

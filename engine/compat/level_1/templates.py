@@ -5,8 +5,8 @@ from decimal import Decimal
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.memory.caches import text_cache
 
 _FIELDS: Final = (
     *("HH24", "HH12", "HH", "MI", "SSSSS", "SSSS", "SS", "MS", "US", "FF1", "FF2", "FF3", "FF4", "FF5", "FF6"),

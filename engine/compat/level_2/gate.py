@@ -10,9 +10,9 @@ from typing import Any, Final
 from exdbsql.engine.compat.level_2.inventory import listed, unknown_fields, unknown_types
 from exdbsql.engine.compat.level_2.texts import forms_in_body, forms_in_text, is_newer_function
 from exdbsql.engine.query.binder.row_types import routine_type
-from exdbsql.schema.base.stored_names import bare_name, without_prefixes
 from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.changes.domain_expressions import other_types
+from exdbsql.schema.lexer.stored_names import bare_name, without_prefixes
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.optional_parts import described_entry
 from exdbsql.schema.model.parts import changed_entries, parts_of

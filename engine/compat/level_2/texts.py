@@ -20,12 +20,11 @@ from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.routines.plpgsql import parse_routine
-from exdbsql.schema.base.manifests import listing
-from exdbsql.schema.base.overrides import overriding
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.catalogs.declarations import find_system_relation, stored_system_relation
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import Error
+from exdbsql.schema.extensions.manifests import listing
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.named_routines import own_path
 from exdbsql.schema.model.routines import Routine
@@ -35,6 +34,7 @@ from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import find_all, walk
 from exdbsql.schema.types.registry import TYPES
+from exdbsql.schema.versioning.overrides import overriding
 
 _NEWER_METHOD: Final = re.compile(
     r"\.\s*(bigint|boolean|date|decimal|integer|number|string|time(stamp)?(_tz)?)\s*\(", re.IGNORECASE

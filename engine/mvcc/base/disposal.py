@@ -13,7 +13,7 @@ from time import sleep
 from typing import Any, Final, Protocol
 
 from exdbsql.engine.mvcc.base.gc_tuning import untrack
-from exdbsql.schema.base.supervisor import PROCESS
+from exdbsql.schema.threads.supervisor import PROCESS
 
 LARGE: Final = 50_000
 """Fewer rows or entries are freed at once."""

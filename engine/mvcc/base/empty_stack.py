@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import TypeVar
 
-from exdbsql.schema.base.supervisor import PROCESS
+from exdbsql.schema.threads.supervisor import PROCESS
 
 T = TypeVar("T")
 

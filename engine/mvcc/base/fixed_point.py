@@ -12,7 +12,7 @@ from math import ceil, floor, inf
 from operator import itemgetter
 from typing import Final
 
-from exdbsql.schema.base.decimal_context import new_context
+from exdbsql.schema.threads.decimal_context import new_context
 
 MOST_DIGITS: Final = 18
 """Of a column that is made integers: these take one or two digits of Python's."""

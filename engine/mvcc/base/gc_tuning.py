@@ -5,7 +5,7 @@ stays untracked until it receives a tracked object (Objects/dictobject.c, "GC tr
 the next collection of each generation visit the whole table, which takes 20 ms per million rows. Measured single-row
 inserts then take 4.1 µs at 100,000 rows and 24 µs at a million, against 1.7 µs without collections.
 
-Rows are therefore untracked before they are stored (:mod:`exdbsql.schema.base.gc_untracking`). The collector never
+Rows are therefore untracked before they are stored (:mod:`exdbsql.schema.memory.gc_untracking`). The collector never
 untracks a row with a UUID or a document, so :mod:`.base.sharing` untracks these rows and their values.
 
 The host program's collector is never disabled, frozen or retuned. If it is enabled, a bulk insert runs one collection
@@ -16,7 +16,7 @@ import gc
 from collections.abc import Collection
 from typing import Any, Final
 
-from exdbsql.schema.base.gc_untracking import untrack, untrack_each
+from exdbsql.schema.memory.gc_untracking import untrack, untrack_each
 
 __all__ = ["BULK", "MANY", "untrack", "untrack_each", "untrack_rows"]
 

@@ -12,8 +12,8 @@ from exdbsql.engine.mvcc.base.derived_rows import Rows
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.journal import Journal
 from exdbsql.engine.mvcc.builds.slices import untracked_list
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.steps import Steps
 
 
 class Source(Protocol):

@@ -15,8 +15,8 @@ from exdbsql.engine.mvcc.base.batches import batches_of
 from exdbsql.engine.mvcc.base.derived_rows import Rows
 from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.schema.base.preemption import give_way
-from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.threads.preemption import give_way
+from exdbsql.schema.threads.steps import Steps
 
 T = TypeVar("T")
 

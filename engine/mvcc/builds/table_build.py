@@ -9,10 +9,10 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import Build, Delta, Source
 from exdbsql.engine.mvcc.builds.journal import Journal, Journals
 from exdbsql.engine.mvcc.builds.slices import time_slices
-from exdbsql.schema.base.gc_untracking import untrack, untrack_each, untrack_nested
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import Error
+from exdbsql.schema.memory.gc_untracking import untrack, untrack_each, untrack_nested
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.steps import Steps
 
 
 class Values(Protocol):

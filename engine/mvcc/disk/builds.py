@@ -21,8 +21,8 @@ from exdbsql.engine.mvcc.tables.entries_build import EntriesBuild
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import NEWEST
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import Error
+from exdbsql.schema.threads.steps import Steps
 
 
 class DiskTableBuild(RowsBuild):

@@ -14,7 +14,7 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.inverted_scan import Branch, overlap_probe, own_candidates
 from exdbsql.engine.mvcc.tables.overlay import Overlay
-from exdbsql.schema.base.preemption import give_way, yielding
+from exdbsql.schema.threads.preemption import give_way, yielding
 
 MOST_KEYS: Final = 100_000
 """The result is a list, so a search for more rows scans the table."""

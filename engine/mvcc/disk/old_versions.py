@@ -16,7 +16,7 @@ from exdbsql.engine.mvcc.base.versions import Chain, Key, Row, longer, row_at, t
 from exdbsql.engine.mvcc.encoding.entry_keys import entry_keys
 from exdbsql.engine.mvcc.encoding.layouts import Item
 from exdbsql.engine.mvcc.tables.index import Index
-from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.threads.locks import new_lock
 
 _MOST_DERIVED: Final = 64
 _version: Final = itemgetter(0)

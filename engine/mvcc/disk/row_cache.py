@@ -12,7 +12,7 @@ from weakref import WeakKeyDictionary, WeakSet
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.disk.column_cache import ENTRIES, ColumnCache, Segment, first_part
 from exdbsql.engine.mvcc.encoding.layouts import Item
-from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.threads.locks import new_lock
 
 _UNREAD_WRITES: Final = 200
 """After so many writes without a long read, a table gives up its chunks, so that commits need not evict them."""

@@ -26,8 +26,8 @@ from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import NEWEST, Inheritance, Select
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.allocator import release_when_quiet
 from exdbsql.schema.errors import Error, InternalError
+from exdbsql.schema.memory.allocator import release_when_quiet
 
 
 class DiskStore(DiskRows):

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.versions import Key
-from exdbsql.schema.base.dot_set import Dot
+from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.types.codec import pack, unpack
 
 MAX_ROWS: Final = 20_000

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from typing import TypeAlias
 
 from exdbsql.engine.mvcc.base.versions import Key
-from exdbsql.schema.base.dot_set import Dot
+from exdbsql.schema.distribution.dot_set import Dot
 
 Block: TypeAlias = dict[int, Key]
 """Keys by counter."""

@@ -23,7 +23,7 @@ from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.dots.counter_ranges import LAST_COUNTER, CounterRanges, split_at
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, with_lineages
 from exdbsql.engine.mvcc.dots.dot_storage import DotStorage
-from exdbsql.schema.base.dot_set import Dot
+from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.types.codec import pack, unpack
 from exdbsql.schema.types.key_encoding import encode_key
 

@@ -5,7 +5,7 @@ from typing import Protocol
 
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.dots.dot_blocks import Block
-from exdbsql.schema.base.dot_set import Dot
+from exdbsql.schema.distribution.dot_set import Dot
 
 
 class DotStorage(Protocol):

@@ -14,7 +14,7 @@ from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.dots.counter_ranges import CounterRanges, split_at
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, LineageBlock, part_of, with_lineages
-from exdbsql.schema.base.dot_set import Dot
+from exdbsql.schema.distribution.dot_set import Dot
 
 BLOCK_BITS: Final = 10
 """A block is full with 2 ** BLOCK_BITS dots."""

@@ -3,7 +3,7 @@
 Every row change gets a *dot*: (origin, counter). The origin has the node id in its lower 16 bits and the incarnation
 above, because a diskless node loses its rows when it restarts. A row carries the dot of its last change. A deleted row
 leaves a *tombstone*, a dot without a row. The *version vector* gives, for each origin, the counter up to which all
-changes are present. Counters need not be consecutive (:mod:`exdbsql.schema.base.hybrid_clock`).
+changes are present. Counters need not be consecutive (:mod:`exdbsql.schema.distribution.hybrid_clock`).
 
 A node that has evicted rows cannot tell whether an inserted key is new. The dot of such an insert has a third field, a
 new *lineage*, which later changes of the row inherit. A receiver thus tells them from changes of the evicted row.
@@ -34,9 +34,9 @@ from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, dots_in
 from exdbsql.engine.mvcc.dots.dot_storage import DotStorage
 from exdbsql.engine.mvcc.dots.memory_dots import MemoryDots
-from exdbsql.schema.base.dot_set import Dot
-from exdbsql.schema.base.knowledge import Knowledge, merged
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.knowledge import Knowledge, merged
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 KeyDots: TypeAlias = list[tuple[Key, Dot]]
 

@@ -12,7 +12,7 @@ from exdbsql.engine.mvcc.encoding.search_keys import CONFLICTS, GROUP_BYTES, gro
 from exdbsql.engine.mvcc.encoding.span_keys import longer_prefixes, overlapping, read_range
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import OUTSIDE
-from exdbsql.schema.base.preemption import give_way
+from exdbsql.schema.threads.preemption import give_way
 from exdbsql.schema.types.key_encoding import encode_key
 from exdbsql.schema.values.spans import Span
 

@@ -17,7 +17,7 @@ from exdbsql.engine.mvcc.encoding.search_keys import conflict_entries, postings
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.tables.inverted_index import InvertedIndex
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.key_encoding import encode_key
 
 _MOST_READ: Final = 128

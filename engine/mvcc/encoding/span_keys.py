@@ -13,7 +13,7 @@ from typing import Final
 
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
 from exdbsql.engine.disk.range_cache import Batch, is_last
-from exdbsql.schema.base.preemption import give_way
+from exdbsql.schema.threads.preemption import give_way
 
 _COMPARED_BYTES: Final = 120
 """A depth fits in a byte."""

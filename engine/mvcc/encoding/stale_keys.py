@@ -1,4 +1,4 @@
-"""Decides which saved keys this process would compute differently (:mod:`exdbsql.schema.base.outside_data`).
+"""Decides which saved keys this process would compute differently (:mod:`exdbsql.schema.versioning.outside_data`).
 
 A table in memory computes all its keys at each start. A table on disk does so only if their sources have changed.
 """
@@ -7,9 +7,9 @@ import unicodedata
 
 from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.tables.index import Index
-from exdbsql.schema.base.outside_data import Stamp, matches, stamp
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.registry import TYPES
+from exdbsql.schema.versioning.outside_data import Stamp, matches, stamp
 
 
 def is_worth_saving(index: Index) -> bool:

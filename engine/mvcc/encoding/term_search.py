@@ -18,7 +18,7 @@ from exdbsql.engine.mvcc.encoding.search_keys import SPANS
 from exdbsql.engine.mvcc.encoding.span_keys import overlapping, read_range
 from exdbsql.engine.mvcc.indexing.operator_classes import AtLeast, Prefix, Search, Term
 from exdbsql.engine.mvcc.indexing.term_search import Condition, Matches
-from exdbsql.schema.base.preemption import give_way
+from exdbsql.schema.threads.preemption import give_way
 from exdbsql.schema.types.key_encoding import encode_key
 
 _FIRST_BUFFER: Final = 32

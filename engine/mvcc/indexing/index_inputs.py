@@ -4,13 +4,13 @@ from collections.abc import Sequence
 from itertools import chain
 from typing import Final
 
-from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import IndexDef, Table
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.syntax.tree import walk
+from exdbsql.schema.versioning.overrides import bind_stored
 
 _COMPARISONS: Final = frozenset({"=", "<>", "<", "<=", ">", ">="})
 _TESTS: Final = (nodes.Logical, nodes.Not, nodes.IsNull, nodes.IsTruth, nodes.IsDistinct, nodes.Between, nodes.InList)

@@ -8,8 +8,8 @@ from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import field
 from typing import Any, NamedTuple, TypeAlias
 
-from exdbsql.schema.base.declared_settings import DeclaredSetting
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.extensions.declared_settings import DeclaredSetting
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import SqlType
 
 

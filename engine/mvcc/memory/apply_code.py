@@ -14,7 +14,7 @@ from exdbsql.engine.mvcc.memory.recent_commits import MANY_VERSIONS, with_commit
 from exdbsql.engine.mvcc.memory.scan_cache import note_changes
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.gc_untracking import untrack_source
+from exdbsql.schema.memory.gc_untracking import untrack_source
 
 _BATCH: Final = 8
 """More writes than this are applied as one batch."""

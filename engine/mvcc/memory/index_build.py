@@ -14,8 +14,8 @@ from exdbsql.engine.mvcc.memory.rows import MemoryRows
 from exdbsql.engine.mvcc.tables.entries_build import EntriesBuild
 from exdbsql.engine.mvcc.tables.exclusion_index import SearchedEntries
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Gone, Index
-from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import Error
+from exdbsql.schema.threads.steps import Steps
 
 
 class IndexBuild(EntriesBuild):

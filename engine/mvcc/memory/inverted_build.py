@@ -5,7 +5,7 @@ from typing import Any
 from exdbsql.engine.mvcc.base.versions import Chain, Key
 from exdbsql.engine.mvcc.memory.index_build import IndexBuild
 from exdbsql.engine.mvcc.tables.inverted_index import note_changed
-from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.threads.steps import Steps
 
 
 class InvertedBuild(IndexBuild):

@@ -31,7 +31,7 @@ from exdbsql.engine.mvcc.base.versions import ROWS, Key, Row
 from exdbsql.engine.mvcc.memory.rows import MemoryRows
 from exdbsql.engine.mvcc.memory.scan_replay import NUMBER_BYTES, ScanCache, applied, replayed
 from exdbsql.engine.mvcc.tables.storage import Writes
-from exdbsql.schema.base.size_limits import POINTER_BYTES
+from exdbsql.schema.memory.size_limits import POINTER_BYTES
 
 MOST_CHANGES: Final = 256
 """So many changed rows are noted; with more the lists are made anew."""

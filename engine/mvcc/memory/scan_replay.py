@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.fixed_point import BYTES
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.schema.base.size_limits import POINTER_BYTES
+from exdbsql.schema.memory.size_limits import POINTER_BYTES
 
 ChangedRow = tuple[int, Key, bool, Row | None]
 """(version of the commit, key, whether the row is new, what it became; None: it went)."""

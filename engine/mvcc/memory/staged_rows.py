@@ -24,9 +24,9 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.allocator import release_when_quiet
-from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import Error
+from exdbsql.schema.memory.allocator import release_when_quiet
+from exdbsql.schema.threads.steps import Steps
 
 MOST_IN_PLACE: Final = 30_000
 """The commit adds or removes at most so many index entries itself."""

@@ -40,8 +40,8 @@ from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import Index, Moves
 from exdbsql.engine.mvcc.tables.storage import NEWEST, Inheritance
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.allocator import release_when_quiet
 from exdbsql.schema.errors import Error, InternalError
+from exdbsql.schema.memory.allocator import release_when_quiet
 
 _LINK_DEPTH: Final = 1
 _SAMPLED_ROWS: Final = 8

@@ -10,8 +10,8 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.encoding.entry_keys import entry_keys, find_values
 from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.tables.index import Index
-from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.errors import Error
+from exdbsql.schema.threads.preemption import give_way
 from exdbsql.schema.types.codec import is_identical
 from exdbsql.schema.types.key_encoding import encode_key
 

@@ -38,9 +38,9 @@ from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.tables.overlay import LargeWrites
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.preemption import give_way, preempted
-from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import ProtocolError
+from exdbsql.schema.threads.preemption import give_way, preempted
+from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.types.codec import pack, unpack_tuples
 from exdbsql.schema.types.key_encoding import encode_key
 from exdbsql.schema.types.row_encoding import RowCodec

@@ -13,10 +13,10 @@ from time import sleep
 from typing import Final, Protocol
 
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 _WHILE_REPLACED_S: Final = 0.0002
 

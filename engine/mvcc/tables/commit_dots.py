@@ -7,7 +7,7 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots import version_vectors
 from exdbsql.engine.mvcc.dots.version_vectors import DotRun, KeyDots, commit_lineage
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.hybrid_clock import next_counter
+from exdbsql.schema.distribution.hybrid_clock import next_counter
 
 StoreDots: TypeAlias = tuple[StoredTable, KeyDots | DotRun]
 

@@ -4,9 +4,9 @@ The index value is a compiled function of the row. The function returns `OUTSIDE
 excludes. That value is never hashed, ordered or checked for uniqueness.
 
 A *functional* index does more than compare columns and constants, so its values can depend on outside data
-(:mod:`exdbsql.schema.base.outside_data`). Its entries always have this process's values, which queries need. Rows that
-were accepted under other data can therefore share a unique value. A *costly* index is a functional one whose values
-are computed before the commit lock is taken (:mod:`exdbsql.engine.txn.index_keys`).
+(:mod:`exdbsql.schema.versioning.outside_data`). Its entries always have this process's values, which queries need. Rows
+that were accepted under other data can therefore share a unique value. A *costly* index is a functional one whose
+values are computed before the commit lock is taken (:mod:`exdbsql.engine.txn.index_keys`).
 
 An expression may fail (``1 / n``). `verify` raises the error at the end of a statement and before a commit. Publication
 must not fail, so `value_of` returns `OUTSIDE` instead. An index that thus lacks a committed row is not *usable* for
@@ -29,11 +29,11 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.indexing.index_inputs import is_functional, read_positions
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import DataError, Error
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED, IndexDef, UniqueKey
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.value_size import memory_size
 
 if TYPE_CHECKING:

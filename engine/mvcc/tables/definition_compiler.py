@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.base.versions import Row
     from exdbsql.engine.mvcc.tables.catalog import Catalog
     from exdbsql.engine.mvcc.tables.computed_index import IndexFunction
-    from exdbsql.schema.base.shipment import RowFilter
+    from exdbsql.schema.distribution.shipment import RowFilter
     from exdbsql.schema.model.dictionary import Dictionary
     from exdbsql.schema.model.table import Check, IndexDef, Table, View
     from exdbsql.schema.types.sql_types import SqlType

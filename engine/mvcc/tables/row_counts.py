@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.mvcc.base.advisory_work import advisory
-from exdbsql.schema.base.stored_names import split_name
+from exdbsql.schema.lexer.stored_names import split_name
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.tables.table import StoredTable

@@ -18,7 +18,7 @@ from itertools import chain
 from typing import Final
 
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.threads.locks import new_lock
 
 _EPOCH_2025_MS: Final = 1_735_689_600_000
 _LATEST_MS: Final = 15 << 36

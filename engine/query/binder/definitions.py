@@ -20,9 +20,8 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.engine.query.semantics.padding_keys import padded_definition
 from exdbsql.engine.query.semantics.scope import Scope, table_source
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.overrides import Overrides, active_overrides, bind_stored, fallbacks, overriding
 from exdbsql.schema.errors import Error, ProgrammingError
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded_column
 from exdbsql.schema.model.table import IndexDef, Table, View
@@ -33,6 +32,7 @@ from exdbsql.schema.syntax.parse import ParsedStatement, parse_statement
 from exdbsql.schema.types.number_types import with_any_digits
 from exdbsql.schema.types.sql_types import BIGINT, TEXT
 from exdbsql.schema.values.session_zone import in_utc
+from exdbsql.schema.versioning.overrides import Overrides, active_overrides, bind_stored, fallbacks, overriding
 
 ROW_REL = 1
 """The number of the relation that is the row."""

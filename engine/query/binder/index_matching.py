@@ -45,16 +45,16 @@ from exdbsql.engine.query.semantics.collation_keys import collate_definition, co
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.padding_keys import padded_definition, unpadded_key
 from exdbsql.engine.query.semantics.scope import Scope, table_source
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.identity import identical
 from exdbsql.schema.values.session_zone import in_utc
+from exdbsql.schema.versioning.overrides import bind_stored
 
 REL: Final = 1
 """The relation number of the row in the expressions of an index."""

@@ -20,8 +20,8 @@ from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, used_rels
 from exdbsql.engine.query.ir.statements import Change, Insert, Merge, WriteCheck, events_of
 from exdbsql.engine.query.semantics.scope import Scope, Source, SystemColumns, table_source
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import DatabaseError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.policies import Policy
 from exdbsql.schema.model.row_security import is_restricted, policies_of, would_be_affected
 from exdbsql.schema.model.table import Table

@@ -20,7 +20,7 @@ from exdbsql.engine.query.ir.expressions import (
     Not,
 )
 from exdbsql.engine.query.ir.plan import used_rels
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 
 _FEW_ARMS: Final = 7

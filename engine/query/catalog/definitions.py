@@ -5,10 +5,10 @@ from collections.abc import Iterator
 
 from exdbsql.engine.mvcc.indexing.index_methods import classes_of, find_class
 from exdbsql.engine.query.catalog.source import CatalogSource
-from exdbsql.schema.base.identifiers import quote_name, quote_names
-from exdbsql.schema.base.manifests import listing
-from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.base.tokens import TokenKind, tokenize
+from exdbsql.schema.extensions.manifests import listing
+from exdbsql.schema.lexer.identifiers import quote_name, quote_names
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.tokens import TokenKind, tokenize
 from exdbsql.schema.model.expressions import called_function
 from exdbsql.schema.model.printer import options_sql, timing_sql, unique_key_sql
 from exdbsql.schema.model.stored_calls import trees

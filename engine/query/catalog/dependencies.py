@@ -14,11 +14,11 @@ from exdbsql.engine.query.catalog.schema_objects import listed_objects
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.engine.query.catalog.triggers import all_triggers, column_numbers
 from exdbsql.engine.query.catalog.user_operators import function_of, operand_oids
-from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.changes.collation_changes import collation_uses
 from exdbsql.schema.changes.column_mentions import mentions
 from exdbsql.schema.changes.extension_uses import dependents
 from exdbsql.schema.changes.routine_uses import Use, called
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.oids import FIRST_USER_OID
 from exdbsql.schema.model.policies import policy_query

@@ -6,7 +6,7 @@ from exdbsql.engine.query.catalog import index_methods, oids, roles
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.engine.query.functions.catalog_functions import EXTENSIONS
 from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind
-from exdbsql.schema.base.manifests import Manifest
+from exdbsql.schema.extensions.manifests import Manifest
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.oids import NAMESPACES
 from exdbsql.schema.types.registry import TYPES

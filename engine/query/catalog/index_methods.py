@@ -9,7 +9,7 @@ from exdbsql.engine.mvcc.indexing.operator_classes import OperatorClass
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.directory import Trait
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
-from exdbsql.schema.base.manifests import Manifest, manifests
+from exdbsql.schema.extensions.manifests import Manifest, manifests
 from exdbsql.schema.model.oids import derived_oid
 from exdbsql.schema.model.table import PATTERN_CLASSES, IndexColumn, IndexDef
 from exdbsql.schema.types.range_types import RangeType

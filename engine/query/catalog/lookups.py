@@ -23,12 +23,12 @@ from exdbsql.engine.query.catalog.schema_objects import ObjectFunctions
 from exdbsql.engine.query.catalog.source import CatalogSource, array
 from exdbsql.engine.txn.system.large_objects import LargeObjects
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import split_name
 from exdbsql.schema.catalogs.declarations import (
     system_row_types,
 )
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.oids import FIRST_USER_OID, RESERVED_DATABASES
 from exdbsql.schema.model.row_security import is_restricted
 from exdbsql.schema.model.table import IndexDef, Table

@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 
 from exdbsql.engine.query.functions.registry import Types, folder_of
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.manifests import Manifest, listing
+from exdbsql.schema.extensions.manifests import Manifest, listing
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.search_path import Names
 
 

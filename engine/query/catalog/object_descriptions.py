@@ -10,9 +10,8 @@ from exdbsql.engine.query.catalog.policies import policies_in
 from exdbsql.engine.query.catalog.row_functions import named_rows
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.functions.registry import RoutineKind
-from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.errors import NotSupportedError
-from exdbsql.schema.model.search_path import split_identifiers
+from exdbsql.schema.lexer.identifiers import quote_name, split_identifiers
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.type_names import parse_type
 

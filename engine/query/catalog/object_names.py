@@ -13,12 +13,12 @@ from exdbsql.engine.query.catalog.procedures import Procedures
 from exdbsql.engine.query.catalog.row_functions import named_rows
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import array_type_name, quote_name
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.catalogs.declarations import system_relations
 from exdbsql.schema.errors import DatabaseError, DataError, NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import array_type_name, quote_name, split_identifiers
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.oids import FIRST_USER_OID
-from exdbsql.schema.model.search_path import missing_schema, split_identifiers
+from exdbsql.schema.model.search_path import missing_schema
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import names_folder_type, parse_declared_type, unreserved_folder

@@ -7,7 +7,7 @@ from typing import Any
 from exdbsql.engine.query.catalog import sizes
 from exdbsql.engine.query.catalog.definitions import Constraint, constraints
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
-from exdbsql.schema.base.stored_names import sibling_name
+from exdbsql.schema.lexer.stored_names import sibling_name
 from exdbsql.schema.model.partition_members import row_triggers
 from exdbsql.schema.model.partition_printer import bound_sql
 from exdbsql.schema.model.partition_tree import copy_of, leaves_of, original_of, parent_of, partitions_of

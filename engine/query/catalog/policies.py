@@ -3,7 +3,7 @@
 from typing import Final
 
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.access import PUBLIC
 from exdbsql.schema.model.oids import derived_oid
 from exdbsql.schema.model.policies import Policy

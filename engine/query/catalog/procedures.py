@@ -9,13 +9,12 @@ from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.catalog.types import type_name
 from exdbsql.engine.query.functions.registry import Entries, RoutineKind, Signature
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name, quote_text
-from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name, quote_text, split_identifiers
+from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.oids import built_in_type_oid
 from exdbsql.schema.model.routines import Argument, Routine, Volatility
-from exdbsql.schema.model.search_path import split_identifiers
 
 _VOLATILITIES: Final[dict[str, Volatility]] = {"i": "immutable", "s": "stable", "v": "volatile"}
 _SPELLINGS: Final = {name.lower(): name for name in ("TimeZone", "DateStyle", "IntervalStyle")}

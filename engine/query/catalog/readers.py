@@ -12,10 +12,10 @@ from typing import Any, Final, NamedTuple
 from exdbsql.engine.query.catalog.row_functions import live_rows, row_function, session_rows, source_rows
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.txn.system.large_objects import may_have_objects
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.catalogs.declarations import SystemRelation
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import CARDINALITY_VIOLATION
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.array import Array
 
 _Rows = list[tuple[Any, ...]]

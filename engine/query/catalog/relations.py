@@ -13,9 +13,9 @@ from exdbsql.engine.query.catalog.policies import policies_in
 from exdbsql.engine.query.catalog.schema_objects import collation_oid, listed_objects
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
 from exdbsql.engine.query.catalog.types import type_row
-from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.changes.policy_entries import security_of
+from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.partition_tree import default_partition, is_valid_index, key_as_index

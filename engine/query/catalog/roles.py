@@ -6,9 +6,9 @@ from typing import Final
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.passwords import parse_verifier
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.credentials.passwords import parse_verifier
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.access import ATTRIBUTES, PUBLIC, Access, Grant, ObjectKey, Role, initial_acl
 from exdbsql.schema.model.oids import derived_oid
 from exdbsql.schema.types.acl_items import AclItem, quoted_role

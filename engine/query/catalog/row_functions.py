@@ -8,9 +8,9 @@ from typing import Any
 
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.engine.query.functions.identifier_casts import routine_oid
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.catalogs.declarations import SystemColumn, SystemRelation, relations_in
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.sql_types import BOOLEAN, REGPROC, XID
 
 Tuples = list[tuple[Any, ...]]

@@ -5,9 +5,9 @@ from typing import Final
 
 from exdbsql.engine.query.catalog import oids, roles
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.changes.statistics_changes import key_column
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.canonical import called_name
 from exdbsql.schema.model.schema_objects import PARTS, STATISTICS_KINDS, ExtendedStatistics, SchemaObject

@@ -5,7 +5,7 @@ from typing import Final
 
 from exdbsql.engine.query.catalog import oids, roles
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
-from exdbsql.schema.base.stored_names import bare_name, is_temporary_name, split_name
+from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, split_name
 from exdbsql.schema.model.access import ROUTINE_KINDS, SUPERUSER, Acl, ObjectKey
 from exdbsql.schema.model.oids import derived_oid
 

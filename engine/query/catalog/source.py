@@ -7,8 +7,8 @@ from typing import Any, Final, TypeVar
 
 from exdbsql.engine.query.catalog.directory import Trait, directory_of
 from exdbsql.engine.query.functions.registry import REGISTRY, Entries
-from exdbsql.schema.base.manifests import Manifest, manifests
-from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, is_temporary_name, split_name
+from exdbsql.schema.extensions.manifests import Manifest, manifests
+from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, is_temporary_name, split_name
 from exdbsql.schema.model.extensions import Extension
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names

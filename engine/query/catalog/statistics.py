@@ -5,7 +5,7 @@ from typing import Any
 
 from exdbsql.engine.query.catalog import sizes
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
-from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, bare_name
+from exdbsql.schema.lexer.stored_names import SYSTEM_SCHEMAS, bare_name
 from exdbsql.schema.model.access import ObjectKey
 
 

@@ -5,13 +5,13 @@ That dictionary never changes. Its catalog rows are therefore built once per pro
 
 from functools import cache
 
-from exdbsql.schema.base.persistent_map import PersistentMap
-from exdbsql.schema.base.stored_names import stored_name
 from exdbsql.schema.catalogs.declarations import system_relations
+from exdbsql.schema.lexer.stored_names import stored_name
 from exdbsql.schema.model.access import PUBLIC, SUPERUSER, Access, Acl, Grant, ObjectKey, initial_acl
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.row_types import system_columns
 from exdbsql.schema.model.table import Table, TableKind, View
+from exdbsql.schema.structures.persistent_map import PersistentMap
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAINS
 

@@ -4,9 +4,9 @@ from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo
 
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
-from exdbsql.schema.base.outside_data import zone_names
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.time_zones import ABBREVIATIONS, SUMMER_ABBREVIATIONS, named_zone
+from exdbsql.schema.versioning.outside_data import zone_names
 
 
 def _offset(now: datetime) -> Interval:

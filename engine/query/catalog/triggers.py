@@ -10,7 +10,7 @@ from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.partitions import parent_trigger
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
-from exdbsql.schema.base.identifiers import quote_name, quote_names, quote_text
+from exdbsql.schema.lexer.identifiers import quote_name, quote_names, quote_text
 from exdbsql.schema.model.table import ForeignKey, ReferentialAction, Table
 from exdbsql.schema.model.triggers import Event, Trigger
 

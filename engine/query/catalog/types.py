@@ -9,10 +9,10 @@ from exdbsql.engine.query.catalog.definitions import column_expression
 from exdbsql.engine.query.catalog.directory import Trait
 from exdbsql.engine.query.catalog.schema_objects import collation_oid, collation_rows
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
-from exdbsql.schema.base.identifiers import array_type_name
-from exdbsql.schema.base.manifests import Manifest
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.catalogs.declarations import SystemRelation, system_row_types
+from exdbsql.schema.extensions.manifests import Manifest
+from exdbsql.schema.lexer.identifiers import array_type_name
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.oids import FIRST_USER_OID
 from exdbsql.schema.model.routine_lookup import difference_function

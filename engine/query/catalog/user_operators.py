@@ -6,7 +6,7 @@ from typing import Any
 from exdbsql.engine.query.catalog import roles
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.source import CatalogSource, row
-from exdbsql.schema.base.stored_names import bare_name, schema_of
+from exdbsql.schema.lexer.stored_names import bare_name, schema_of
 from exdbsql.schema.model.routines import Routine
 
 

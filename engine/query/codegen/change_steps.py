@@ -24,7 +24,7 @@ from exdbsql.engine.query.ir.statements import (
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, uses_large_objects
 from exdbsql.engine.txn.lock_needs import key_columns
 from exdbsql.engine.txn.writes.conflicts import FEW_ROWS, arbiter_indexes
-from exdbsql.schema.base.lock_modes import PROBE, REPLACED, UPDATED
+from exdbsql.schema.isolation.lock_modes import PROBE, REPLACED, UPDATED
 from exdbsql.schema.model.partition_references import keys_to_rows
 from exdbsql.schema.model.table import Table
 

@@ -16,7 +16,7 @@ from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Plan, Scan, used_rels, walk
 from exdbsql.engine.query.rules.access.nearest import threshold_of
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 MOST_COLUMNS: Final = 4
 """With more columns a loop over the rows is as good."""

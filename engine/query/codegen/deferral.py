@@ -16,7 +16,7 @@ from typing import Final
 
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.ir.volatility import has_effects, is_observable
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 _USE: Final = re.compile(r"\((_\d+) if _\d+ else \(_\d+\)\(\)\)")
 SETTING_STATE: Final = "(txn and txn.given_values.setting_state)"

@@ -54,7 +54,7 @@ from exdbsql.engine.query.ir.session_constants import is_session_constant
 from exdbsql.engine.query.ir.setting_dependence import with_session_names
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, NUMERIC
 
 if TYPE_CHECKING:

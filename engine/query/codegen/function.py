@@ -23,7 +23,7 @@ from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, has_effects, locks_rows
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT
 from exdbsql.engine.txn.statement_start import with_statement_start
-from exdbsql.schema.base.decimal_context import NumericContext
+from exdbsql.schema.threads.decimal_context import NumericContext
 from exdbsql.schema.values import date_style
 
 _MANY: Final = 20

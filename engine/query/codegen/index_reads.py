@@ -20,8 +20,8 @@ from exdbsql.engine.query.runtime.ranges import KeyRanges, distinct_rows, distin
 from exdbsql.engine.query.runtime.searches import Searcher
 from exdbsql.engine.txn.index_scan import by_keys, by_values
 from exdbsql.engine.txn.reads import primary_of
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.recursion import recursive
 
 
 @immutable

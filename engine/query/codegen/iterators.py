@@ -23,7 +23,7 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.runtime.ordered_rows import merged, sorted_incrementally, sorted_on_demand
 from exdbsql.engine.query.runtime.pipelines import Spool, distinct_rows, in_turn
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler

@@ -16,7 +16,7 @@ from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.ir.setting_dependence import reads_settings
 from exdbsql.engine.query.ir.volatility import called_routines
 from exdbsql.engine.query.rules.pipelining import Pipelining
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 
 @lazy_dataclass()

@@ -18,9 +18,9 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.generated_code import define, define_cached
 from exdbsql.engine.query.runtime import ALL_NAMES
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.overrides import with_overrides
-from exdbsql.schema.base.recursion import too_complex
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.recursion import too_complex
+from exdbsql.schema.versioning.overrides import with_overrides
 
 _SHORT_SOURCE: Final = 500
 _ALLOCATED: Final = re.compile(r"\b(_\d+)\b")

@@ -5,7 +5,7 @@ A table runs before its first reader. The changes that the main statement does n
 
 from exdbsql.engine.query.ir.plan import CteScan, Plan, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, Update, as_tuple, events_of
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 
 def parts_in_order(bound: BoundStatement, *, frees_keys_first: bool) -> list[tuple[int | None, Plan | Change]]:

@@ -20,8 +20,8 @@ from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.setting_dependence import reads_settings
 from exdbsql.engine.query.runtime.partition_scans import parts_in_key
 from exdbsql.engine.query.runtime.pruning import Pruner
-from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, TableLocks
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, TableLocks
+from exdbsql.schema.threads.recursion import recursive
 
 LocksOf = Callable[[Sequence[Any] | None], TableLocks]
 """Takes the parameter tuple, or None for any values."""

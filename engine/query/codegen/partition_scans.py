@@ -22,7 +22,7 @@ from exdbsql.engine.query.rules.access.partitions import leaf_paths
 from exdbsql.engine.query.runtime.partition_scans import MergeAppend, appended, key_router, row_by_key
 from exdbsql.engine.query.runtime.pruning import Pruner
 from exdbsql.engine.query.runtime.scans import scan_lazily
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 
 def getter(module: Module, scan: p.Scan) -> str:

@@ -16,7 +16,7 @@ from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Expr, tru
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, ProjectSet, Scan, rewrite, used_rels
 from exdbsql.engine.query.library.row_versions import NEWER_VERSION
 from exdbsql.engine.query.rules.joins.join_keys import keys_as_conditions
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN
 
 

@@ -42,7 +42,7 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.ir.volatility import has_effects
 from exdbsql.engine.query.runtime.pipelines import Spool
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 
 class RowsCompiler:

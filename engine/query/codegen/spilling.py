@@ -22,7 +22,7 @@ from exdbsql.engine.query.runtime.spilling.hashing import distinct, set_operatio
 from exdbsql.engine.query.runtime.spilling.row_file import buffered
 from exdbsql.engine.query.runtime.spilling.sorting import SpillingTopRows, sort, sort_ties, through_ties
 from exdbsql.engine.query.runtime.spilling.work_area import work_area
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler

@@ -47,7 +47,7 @@ from exdbsql.engine.query.rules.joins.join_keys import keys_as_conditions
 from exdbsql.engine.query.runtime.pipelines import Spool, or_nulls
 from exdbsql.engine.query.runtime.spilling.hash_file import hash_table
 from exdbsql.engine.query.runtime.spilling.hashing import full_hash_join
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler

@@ -17,7 +17,7 @@ from exdbsql.engine.query.ir.plan import CteScan, FunctionScan, Join, PointAcces
 from exdbsql.engine.query.ir.statements import Delete, Merge, Update
 from exdbsql.engine.txn.lock_needs import key_columns
 from exdbsql.engine.txn.writes.partitions import lock_in_leaves
-from exdbsql.schema.base.lock_modes import REPLACED, UPDATED
+from exdbsql.schema.isolation.lock_modes import REPLACED, UPDATED
 
 
 class TargetRows:

@@ -37,7 +37,7 @@ from exdbsql.engine.query.library.growing_aggregates import GROWING, Growing
 from exdbsql.engine.query.rules.ordering.window_order import lookahead
 from exdbsql.engine.query.runtime.ordered_rows import growing_prefixes
 from exdbsql.engine.query.runtime.spilling.hashing import by_partition
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:

@@ -1,4 +1,4 @@
-"""Places yield points (:mod:`exdbsql.schema.base.preemption`) in generated loops."""
+"""Places yield points (:mod:`exdbsql.schema.threads.preemption`) in generated loops."""
 
 import re
 from collections.abc import Sequence

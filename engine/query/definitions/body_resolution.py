@@ -10,9 +10,9 @@ from exdbsql.engine.query.definitions.routine_resolution import BindStatement, b
 from exdbsql.engine.query.definitions.view_resolution import Edits, column_names, expansions
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.name_log import NameLog, Referent
-from exdbsql.schema.base.identifiers import quote_name, quote_names
-from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.changes.view_dependencies import ColumnChange
+from exdbsql.schema.lexer.identifiers import quote_name, quote_names
+from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import replaced
 from exdbsql.schema.model.routine_types import user_type_name

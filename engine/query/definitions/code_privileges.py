@@ -12,10 +12,10 @@ from itertools import pairwise
 
 from exdbsql.engine.query.binder.definitions import ROW_REL, stored_expression
 from exdbsql.engine.query.ir.volatility import called_routines
-from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.base.tokens import Token, scan
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import Error
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.tokens import Token, scan
 from exdbsql.schema.model.access import Requirement, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_columns

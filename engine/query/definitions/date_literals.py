@@ -17,9 +17,9 @@ from exdbsql.engine.query.definitions.row_functions import change_function
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.tokens import Token, TokenKind, scan
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import DataError, Error
+from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
 from exdbsql.schema.model.ddl_statements import AlterTable
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.sql_types import TEXT, TIME, TIMESTAMPTZ, array_of

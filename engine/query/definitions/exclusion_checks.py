@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from exdbsql.engine.mvcc.indexing.index_methods import column_classes, find_class, missing_class
 from exdbsql.engine.query.binder.definitions import ROW_REL, new_expression
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import BUILT_IN_METHODS, Exclusion, IndexColumn, IndexDef
 from exdbsql.schema.types.sql_types import SqlType

@@ -32,7 +32,6 @@ from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.volatility import may_move
 from exdbsql.engine.query.semantics.operators import assigned
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import as_table
@@ -40,6 +39,7 @@ from exdbsql.schema.model.table import Check, IndexDef, Table
 from exdbsql.schema.sqlstate import INVALID_OBJECT_DEFINITION
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.values.session_zone import in_utc
+from exdbsql.schema.versioning.overrides import overridable
 
 _ROW: Final = 1
 

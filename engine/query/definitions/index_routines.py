@@ -15,9 +15,8 @@ from typing import Final
 from exdbsql.engine.query.binder.definitions import stored_expression
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import walk
-from exdbsql.schema.base.persistent_map import persistent
-from exdbsql.schema.base.stored_names import bare_name, schema_of, split_name, stored_schema
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.lexer.stored_names import bare_name, schema_of, split_name, stored_schema
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.extensions import mentioned_extensions
 from exdbsql.schema.model.named_routines import named_objects, routine_texts
@@ -26,6 +25,7 @@ from exdbsql.schema.model.partition_tree import key_as_index
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.table import IndexDef, Table
 from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.structures.persistent_map import persistent
 
 _MAY_BE_TEMPORAL: Final = re.compile(r"time|date|tz|range|execute|path|@[?@]|u&", re.IGNORECASE)
 """Any text that can make a date or a time from other values has one of these parts."""

@@ -13,16 +13,16 @@ from exdbsql.engine.query.definitions.date_literals import bind_definitions
 from exdbsql.engine.query.definitions.routine_resolution import check_defaults
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.semantics.name_input import read_constants
-from exdbsql.schema.base.identifiers import MAX_NAME_BYTES, quote_text
-from exdbsql.schema.base.tokens import Token, TokenKind, scan
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.ddl.resolution import resolved_ddl
 from exdbsql.schema.errors import Error
+from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES, quote_text, split_identifiers
+from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.model.references import replaced
-from exdbsql.schema.model.search_path import Names, split_identifiers
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.stored_texts import texts_of
 from exdbsql.schema.values.array_text import parse_array
 

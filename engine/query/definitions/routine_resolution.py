@@ -20,13 +20,12 @@ from exdbsql.engine.query.semantics.routine_bodies import SqlArguments
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.manifests import Manifest
-from exdbsql.schema.base.overrides import bind_stored
-from exdbsql.schema.base.statements import split_statements
-from exdbsql.schema.base.tokens import tokenize
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.ddl.routine_names import read_routine_name
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.extensions.manifests import Manifest
+from exdbsql.schema.lexer.statements import split_statements
+from exdbsql.schema.lexer.tokens import tokenize
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import as_table
 from exdbsql.schema.model.expressions import row_references
@@ -43,6 +42,7 @@ from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.type_names import stored_type_sql
 from exdbsql.schema.values.session_zone import in_utc
+from exdbsql.schema.versioning.overrides import bind_stored
 
 _SELECT = "SELECT "
 

@@ -3,12 +3,12 @@
 from exdbsql.engine.query.binder import definitions
 from exdbsql.engine.query.binder.changes.triggers import view_as_table
 from exdbsql.engine.query.binder.queries.view_rules import NO_COLUMNS, simple_view
-from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.sqlstate import UNDEFINED_COLUMN
+from exdbsql.schema.versioning.overrides import bind_stored
 
 
 def check_views(before: Dictionary, made: Dictionary) -> None:

@@ -14,12 +14,11 @@ from exdbsql.engine.query.ir.plan import output_columns
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.name_log import NameLog, Referent
 from exdbsql.engine.query.semantics.scope import Source
-from exdbsql.schema.base.identifiers import combined_name, quote_name, quote_names
-from exdbsql.schema.base.overrides import bind_stored
-from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.changes.view_dependencies import RelationChange, Renames
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.lexer.identifiers import combined_name, quote_name, quote_names
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.queries import mentioned_names
@@ -28,6 +27,7 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_query
 from exdbsql.schema.syntax.tree import find_all, walk
 from exdbsql.schema.values.session_zone import in_utc
+from exdbsql.schema.versioning.overrides import bind_stored
 
 Edits = dict[tuple[int, int], str]
 

@@ -34,7 +34,7 @@ from exdbsql.engine.query.ir.expressions import (
     ScalarSubquery,
 )
 from exdbsql.engine.query.ir.plan import Project
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 ACCUMULATOR: Final = "\0"
 """Marks where a step of a `Fold` uses the previous result. No SQL text contains it."""

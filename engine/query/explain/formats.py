@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from exdbsql.engine.query.explain.nodes import PlanNode, Properties
 from exdbsql.engine.query.parser.explain_options import ExplainOptions
-from exdbsql.schema.base.recursion import recursive
-from exdbsql.schema.base.stored_names import without_prefixes
+from exdbsql.schema.lexer.stored_names import without_prefixes
+from exdbsql.schema.threads.recursion import recursive
 
 _ESTIMATES: Final = ("Startup Cost", "Total Cost", "Plan Rows", "Plan Width")
 _NOT_IN_TAG: Final = re.compile(r"[^A-Za-z0-9_.-]")

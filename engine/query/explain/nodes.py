@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Any, NamedTuple, TypeAlias
 
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 Properties: TypeAlias = dict[str, Any]
 """Values by PostgreSQL's names. An empty string or list is not shown."""

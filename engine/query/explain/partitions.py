@@ -16,8 +16,8 @@ from exdbsql.engine.query.rules.access.partitions import leaf_paths
 from exdbsql.engine.query.runtime.partition_scans import MergeAppend, parts_in_key
 from exdbsql.engine.query.runtime.pruning import Pruner
 from exdbsql.engine.query.statistics import DatabaseStatistics
-from exdbsql.schema.base.recursion import recursive
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.threads.recursion import recursive
 
 
 def append_node(scan: p.Scan, tree: PartitionTree, statistics: DatabaseStatistics, whole: Estimates) -> PlanNode:

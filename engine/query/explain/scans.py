@@ -22,7 +22,7 @@ from exdbsql.engine.query.ir.plan import (
     TidAccess,
     UnionAccess,
 )
-from exdbsql.schema.base.stored_names import bare_name, split_name
+from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.model.dictionary import Dictionary
 
 

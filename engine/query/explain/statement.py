@@ -15,7 +15,7 @@ from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.prepared import Bound, PreparedStatement, ResultColumn
 from exdbsql.engine.query.questions import Execution
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes
-from exdbsql.schema.base.stored_names import without_prefixes
+from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.syntax.parse import Placeholders
 from exdbsql.schema.types.sql_types import JSON, TEXT
 

@@ -23,8 +23,8 @@ from exdbsql.engine.query.rules.access.nearest import nearest_of
 from exdbsql.engine.query.rules.costing.costs import Pricing, is_blocking, subqueries, subqueries_in
 from exdbsql.engine.query.rules.costing.estimates import estimate
 from exdbsql.engine.query.statistics import DatabaseStatistics
-from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.registry import TYPES
 
 _COST_UNIT: Final = 0.01

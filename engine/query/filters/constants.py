@@ -13,9 +13,9 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.parameter_types import own_type
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name, quote_text
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name, quote_text
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.syntax import nodes as syntax

@@ -18,7 +18,7 @@ from exdbsql.engine.query.ir.plan import rewrite, walk
 from exdbsql.engine.query.ir.zone_dependence import depends_on_zone
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.semantics import operators
-from exdbsql.schema.base.shipment import RowFilter
+from exdbsql.schema.distribution.shipment import RowFilter
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.sql_types import TIMESTAMPTZ, SqlType

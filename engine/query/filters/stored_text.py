@@ -9,8 +9,8 @@ from typing import Any
 
 from exdbsql.engine.query.filters.constants import PLACE, constant_sql, refused
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.layouts import Layout, labels_of
 from exdbsql.schema.model.table import Table

@@ -13,7 +13,7 @@ from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.library import json_values as json
 from exdbsql.engine.query.library import number_values as numbers
 from exdbsql.engine.query.library.growing_aggregates import REGRESSIONS
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import (
     BIGINT,
     BOOLEAN,

@@ -12,9 +12,9 @@ from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.txn.session_sequences import SessionSettings
-from exdbsql.schema.base.identifiers import NOT_A_NAME
-from exdbsql.schema.base.manifests import extensions
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
+from exdbsql.schema.extensions.manifests import extensions
+from exdbsql.schema.lexer.identifiers import NOT_A_NAME
 from exdbsql.schema.types.catalog_types import INT2VECTOR, NUMBERED_ELEMENT, OIDVECTOR
 from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, CHAR, INTEGER, NAME, NUMERIC, OID, TEXT, SqlType, array_of

@@ -14,7 +14,6 @@ from exdbsql.engine.query.functions.relative_dates import relative_date
 from exdbsql.engine.query.functions.standard_casts import NUMBER_LADDER
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.library.array_values import map_array
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import (
     BIGINT,
@@ -31,6 +30,7 @@ from exdbsql.schema.types.sql_types import (
 )
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.record import Shape
+from exdbsql.schema.versioning.overrides import overridable
 
 NAME_CONVERSION: Final = "object_name"
 """The name of a `Call` that reads or prints a type such as regclass."""

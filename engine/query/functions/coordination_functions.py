@@ -6,9 +6,9 @@ from typing import Any, Final
 
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.txn.system.transaction_ids import FIRST_NORMAL_ID
-from exdbsql.schema.base.jenkins_hash import hash_text, hash_text_extended
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, TEXT, XID, SqlType
+from exdbsql.schema.values.jenkins_hash import hash_text, hash_text_extended
 
 VOID: Final = TEXT
 """A function without a result returns an empty string."""

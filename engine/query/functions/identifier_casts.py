@@ -7,8 +7,8 @@ from typing import Final
 
 from exdbsql.engine.query.functions.registry import REGISTRY, Cast, CastContext, Module
 from exdbsql.engine.query.functions.standard_casts import STRINGS
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.manifests import Manifest, listing, manifests
+from exdbsql.schema.extensions.manifests import Manifest, listing, manifests
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.sql_types import (
     BIGINT,

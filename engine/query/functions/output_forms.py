@@ -16,12 +16,12 @@ from exdbsql.engine.query.functions.conversions import NAME_CONVERSION
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.engine.query.runtime.spilling.row_file import RowFile
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.types.sql_types import REAL, RECORD, SqlType
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.float_digits import real_digits
 from exdbsql.schema.values.object_names import named_oid, read_oid
 from exdbsql.schema.values.record import Record
+from exdbsql.schema.versioning.overrides import overridable
 
 _QUOTED: Final = ("oid", "xid", "xid8", "tid")
 

@@ -13,8 +13,8 @@ from enum import Enum
 from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.manifests import Manifest, listing, manifests
+from exdbsql.schema.extensions.manifests import Manifest, listing, manifests
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
 

@@ -8,8 +8,8 @@ import re
 from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.types.sql_types import DATE, TEXT, TIMESTAMP, TIMESTAMPTZ, SqlType
+from exdbsql.schema.versioning.overrides import overridable
 
 _DAYS_AHEAD: Final = {"today": 0, "tomorrow": 1, "yesterday": -1}
 _RELATIVE: Final = re.compile(

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.functions import monitoring_functions
 from exdbsql.engine.query.functions.signatures import Function
-from exdbsql.schema.base.preemption import give_way
+from exdbsql.schema.threads.preemption import give_way
 from exdbsql.schema.types.sql_types import DOUBLE, INTERVAL, TEXT, TIMESTAMPTZ
 from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.interval import Interval

@@ -16,11 +16,11 @@ from typing import Any, Final, TypeAlias
 
 from exdbsql.engine.query.functions.conversions import can_convert_implicitly, common_type
 from exdbsql.engine.query.functions.registry import folder_of
-from exdbsql.schema.base.declared_settings import DeclaredSetting
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.extensions.declared_settings import DeclaredSetting
 from exdbsql.schema.model.routines import Volatility
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import CHAR, DOUBLE, TEXT, TIMESTAMP, TIMESTAMPTZ, SqlType, array_of
+from exdbsql.schema.versioning.overrides import overridable
 
 
 class Poly(Enum):

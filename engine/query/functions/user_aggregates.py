@@ -13,7 +13,7 @@ from itertools import pairwise
 from typing import Any, Protocol
 
 from exdbsql.engine.query.runtime.window_ranges import SKIPPED
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import SqlType
 
 

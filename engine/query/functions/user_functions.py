@@ -15,10 +15,10 @@ from typing import Any, Final
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.functions.user_aggregates import Accumulator, UserAggregate, UserAggregateRunner
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.decimal_context import in_host_context
-from exdbsql.schema.base.identifiers import fold
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import DataError, Error, InterfaceError
+from exdbsql.schema.lexer.identifiers import fold
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.decimal_context import in_host_context
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import parse_type
 

@@ -3,7 +3,7 @@
 from dataclasses import field
 from typing import TypeVar, dataclass_transform
 
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 T = TypeVar("T")
 

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.ir.expressions import Column, Expr, Node
 from exdbsql.engine.query.ir.immutable import immutable
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import SqlType
 
 Origin = tuple[int, int]

@@ -19,7 +19,7 @@ from exdbsql.engine.query.ir.expressions import (
 )
 from exdbsql.engine.query.ir.plan import OneRow, Project, walk
 from exdbsql.engine.query.ir.volatility import gives_the_same
-from exdbsql.schema.base.copies import replace
+from exdbsql.schema.structures.copies import replace
 
 _FORMS: Final = (Call, Case, Coalesce, Compare, Const, IsNull, Logical, Not, ScalarSubquery, Project, OneRow)
 

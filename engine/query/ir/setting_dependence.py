@@ -9,10 +9,10 @@ from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.statements import BoundStatement, SettingChanges
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts
 from exdbsql.engine.query.ir.zone_dependence import reads_style
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.errors import Error
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.tokens import scan
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import note_names
 

@@ -11,9 +11,9 @@ from typing import Any, Final, Literal
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import OutputColumn, Plan
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.table import Table, UniqueKey
 from exdbsql.schema.model.triggers import Event, Trigger
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import SqlType
 
 OLD_REL: Final = 1

@@ -26,7 +26,7 @@ from exdbsql.engine.query.ir.expressions import (
     Not,
     Quantified,
 )
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 
 @recursive

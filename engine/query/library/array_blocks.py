@@ -6,8 +6,8 @@ from typing import Any, Final
 
 from exdbsql.engine.query.library.array_values import array_fill, cardinality
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.value_size import checked_array
 from exdbsql.schema.values.array import Array
 

@@ -12,9 +12,16 @@ from typing import Any, Final
 
 from exdbsql.engine.query.runtime.relations import quantified
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
-from exdbsql.schema.base.size_limits import MAX_ELEMENTS, OBJECT_BYTES, SMALL, check_elements, check_size, checked_join
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.memory.size_limits import (
+    MAX_ELEMENTS,
+    OBJECT_BYTES,
+    SMALL,
+    check_elements,
+    check_size,
+    checked_join,
+)
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.types.value_size import checked_array, serialized_size
 from exdbsql.schema.values.array import Array

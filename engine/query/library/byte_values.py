@@ -12,9 +12,9 @@ from typing import Final
 
 from exdbsql.engine.query.runtime.text import concatenated, trimmed
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
-from exdbsql.schema.base.size_limits import check_size
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.memory.size_limits import check_size
+from exdbsql.schema.threads.preemption import yielding
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 _CODECS: Final = {"unicode": "utf-8", "sqlascii": "utf-8", "koi8": "koi8-r", "koi8r": "koi8-r", "koi8u": "koi8-u"}

@@ -6,9 +6,9 @@ Text that is not a field is literal. Names are English, so the modifier ``TM`` o
 import re
 from typing import Final, TypeAlias
 
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.threads.preemption import yielding
+from exdbsql.schema.versioning.overrides import overridable
 
 Piece: TypeAlias = tuple[str, str, bool, str]
 """The kind (``field`` or ``text``), the text, whether the field has no padding, and its ordinal suffix."""

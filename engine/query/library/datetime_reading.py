@@ -7,8 +7,8 @@ from typing import Final
 
 from exdbsql.engine.query.library.date_templates import ROMAN_MONTHS, template_pieces
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.sql_types import TIMESTAMPTZ, SqlType
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.datetime_text import JULIAN_DAY_OF_ORDINAL_ZERO, MONTHS, WEEKDAYS

@@ -10,9 +10,9 @@ from typing import Any, Final
 
 from exdbsql.engine.query.runtime.datetimes import DAY_UNITS, ZONE_FIELDS, truncated_in_zone, unit_name
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.decimal_context import EXACT
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.threads.decimal_context import EXACT
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values import interval_arithmetic as arithmetic
 from exdbsql.schema.values.infinity import INFINITE_TIMESTAMPTZ, Infinite, midnight

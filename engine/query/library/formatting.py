@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from exdbsql.engine.query.library.date_templates import ROMAN_MONTHS, template_pieces
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.datetime_text import MONTHS, WEEKDAYS
 from exdbsql.schema.values.infinity import Infinite, midnight
 from exdbsql.schema.values.interval import Interval

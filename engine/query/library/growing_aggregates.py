@@ -15,9 +15,9 @@ from exdbsql.engine.query.library import json_values as json
 from exdbsql.engine.query.library.array_values import array_agg
 from exdbsql.engine.query.library.number_values import RegressionSums
 from exdbsql.engine.query.runtime.window_ranges import SKIPPED
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.preemption import yielding
-from exdbsql.schema.base.size_limits import check_size, checked_join
+from exdbsql.schema.memory.size_limits import check_size, checked_join
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.value_size import checked_array
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.interval import Interval

@@ -6,12 +6,12 @@ from ctypes import POINTER, c_char_p, c_int32, c_void_p
 from functools import cache
 from typing import Any, Final
 
-from exdbsql.schema.base.outside_data import icu_libraries
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.collations import ICU_SUFFIX, is_nondeterministic
 from exdbsql.schema.values.array import Array
+from exdbsql.schema.versioning.outside_data import icu_libraries
 
 _UTF16: Final = "utf-16-le" if sys.byteorder == "little" else "utf-16-be"
 _DOTLESS_I: Final = ("tr-", "az-", "tr_", "az_", "tr ", "az ")

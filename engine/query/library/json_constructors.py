@@ -6,8 +6,8 @@ from typing import Any, Final
 from exdbsql.engine.query.library import json_values
 from exdbsql.engine.query.library.json_texts import is_json
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import yielding
 
 _DUPLICATE_KEY: Final = "22030"
 

@@ -5,9 +5,9 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.array import Array
+from exdbsql.schema.versioning.overrides import overridable
 
 _INDEX: Final = re.compile(r"\s*([+-]?)0*([0-9]{1,10})", re.ASCII)
 

@@ -12,10 +12,10 @@ from exdbsql.engine.query.library.json_values import node_of
 from exdbsql.engine.query.library.jsonb_reading import typed_node
 from exdbsql.engine.query.library.jsonpath import PathRun, is_of_the_document
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.preemption import yielding
-from exdbsql.schema.base.size_limits import OBJECT_BYTES, check_memory
 from exdbsql.schema.errors import DataError, Error, IntegrityError, ProgrammingError
+from exdbsql.schema.memory.size_limits import OBJECT_BYTES, check_memory
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.jsonpath_syntax import parse_path
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, JSONB, SqlType
 from exdbsql.schema.values.json_text import write

@@ -5,8 +5,8 @@ from typing import Any
 
 from exdbsql.engine.query.library.json_texts import json_array_elements, raw_elements, raw_members, raw_text
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.sql_types import SqlType
 
 

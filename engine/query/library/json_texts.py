@@ -9,10 +9,10 @@ from typing import Any, Final
 from exdbsql.engine.query.library.json_paths import index_to_read, steps
 from exdbsql.engine.query.library.json_values import RawJson, quoted
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.json_text import check_syntax, check_text, write
+from exdbsql.schema.versioning.overrides import overridable
 
 _DECODER: Final = json.JSONDecoder(parse_float=str, parse_int=str)
 _BLANKS: Final = " \t\n\r"

@@ -9,11 +9,10 @@ from math import isfinite
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.preemption import yielding
-from exdbsql.schema.base.size_limits import SMALL, checked_join
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.memory.size_limits import SMALL, checked_join
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.datetime_types import format_time
 from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.types.value_size import checked_document
@@ -29,6 +28,7 @@ from exdbsql.schema.values.session_zone import (
     offset_text,
 )
 from exdbsql.schema.values.typed_value import TypedValue
+from exdbsql.schema.versioning.overrides import overridable
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 _TEXT: Final = frozenset((str,))

@@ -11,13 +11,13 @@ from typing import Any, Final
 from exdbsql.engine.query.library.json_paths import require_one_dimension
 from exdbsql.engine.query.library.json_values import quoted
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.preemption import yielding
-from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.memory.size_limits import checked_join
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.value_size import checked_document
 from exdbsql.schema.values.json_text import ordered, write
 from exdbsql.schema.values.jsonb import Jsonb
+from exdbsql.schema.versioning.overrides import overridable
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 

@@ -8,8 +8,8 @@ from typing import Any, Final
 
 from exdbsql.engine.query.library.json_paths import index_to_read, steps
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values import jsonb as documents
 from exdbsql.schema.values.json_text import write
 from exdbsql.schema.values.jsonb import MISSING, Jsonb

@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.size_limits import check_elements
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.memory.size_limits import check_elements
 from exdbsql.schema.types.value_size import checked_document
 from exdbsql.schema.values.json_text import ordered
 from exdbsql.schema.values.jsonb import Jsonb

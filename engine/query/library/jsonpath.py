@@ -17,12 +17,12 @@ from exdbsql.engine.query.library import jsonpath_datetimes as moments
 from exdbsql.engine.query.library.jsonpath_methods import apply_method, is_number
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_divide, numeric_modulo
 from exdbsql.engine.query.runtime.regular_expressions import Expression, compiled, regular_expression
-from exdbsql.schema.base.decimal_context import negated
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError, Error, NotSupportedError
+from exdbsql.schema.threads.decimal_context import negated
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.types.jsonpath_syntax import Node, parse_path
 from exdbsql.schema.values.jsonb import Jsonb, kind
+from exdbsql.schema.versioning.overrides import overridable
 
 _MEMBER_NOT_FOUND: Final = "2203A"
 _NUMBER_NOT_FOUND: Final = "2203B"

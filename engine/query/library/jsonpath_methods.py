@@ -7,8 +7,8 @@ from typing import Any, Final
 
 from exdbsql.engine.query.library import jsonpath_datetimes as moments
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.decimal_context import negated
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.decimal_context import negated
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, NUMERIC, numeric
 from exdbsql.schema.values.json_text import whole_number, write
 from exdbsql.schema.values.jsonb import Jsonb

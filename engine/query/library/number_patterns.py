@@ -14,13 +14,13 @@ from typing import Any, Final
 
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_round, power
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.decimal_context import new_context
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.decimal_context import new_context
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.numbers import format_numeric
+from exdbsql.schema.versioning.overrides import overridable
 
 _KEYWORDS: Final = re.compile(r"EEEE|FM|MI|PL|PR|RN|SG|SP|TH|[,.09BCDGLSV]", re.IGNORECASE)
 _DIGITS_OF_A_DOUBLE: Final = 15

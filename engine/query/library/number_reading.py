@@ -10,8 +10,8 @@ from exdbsql.engine.query.library.number_patterns import Pattern, number_pattern
 from exdbsql.engine.query.library.numeric_functions import numeric_power
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.conversion import unreadable
 
 _DIGITS: Final = frozenset("0123456789")

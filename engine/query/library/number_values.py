@@ -20,8 +20,8 @@ from exdbsql.engine.query.runtime.arithmetic import (
     special_quotient,
 )
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN, ordered_float
 

@@ -10,9 +10,9 @@ from typing import Final
 
 from exdbsql.engine.query.runtime.arithmetic import MAX_SCALE, NUMERIC_CONTEXT, WIDE_CONTEXT, division_by_zero, scale_of
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.decimal_context import new_context
-from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.decimal_context import new_context
+from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.values.numbers import numeric_overflow
 from exdbsql.schema.values.special_numbers import DECIMAL_INFINITY, DECIMAL_NAN
 

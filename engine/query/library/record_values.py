@@ -7,8 +7,8 @@ from exdbsql.engine.query.library.json_records import json_to_record
 from exdbsql.engine.query.library.json_texts import json_array_elements, raw_members
 from exdbsql.engine.query.library.jsonb_reading import jsonb_array_elements, jsonb_to_record
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.schema.values.record import Record, Shape
 

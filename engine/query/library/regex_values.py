@@ -9,10 +9,10 @@ from typing import Final
 from exdbsql.engine.query.runtime.posix_syntax import with_options
 from exdbsql.engine.query.runtime.regular_expressions import Expression, Match, compiled, regular_expression
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.preemption import yielding
-from exdbsql.schema.base.size_limits import SMALL, check_size, checked_join
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.memory.size_limits import SMALL, check_size, checked_join
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.array import Array
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE

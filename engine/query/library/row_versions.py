@@ -11,8 +11,8 @@ from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.system.transaction_ids import FIRST_NORMAL_ID
 from exdbsql.engine.txn.system.update_counts import update_count
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.codec import pack
 
 _HASHED: Final = 1 << 104

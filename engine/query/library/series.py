@@ -8,8 +8,8 @@ from decimal import Decimal
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.interval_arithmetic import add_interval
 

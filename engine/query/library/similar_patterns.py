@@ -6,9 +6,9 @@ from typing import Final
 from exdbsql.engine.query.library.regex_values import substring_pattern
 from exdbsql.engine.query.runtime.regular_expressions import Expression, regular_expression
 from exdbsql.engine.query.runtime.text import check_escape
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 
 _TRANSLATED: Final = {"%": ".*", "_": ".", "(": "(?:", **{sign: f"\\{sign}" for sign in "\\.^$"}}
 _BRACKET_START: Final = re.compile(r"\[\^?\]?")

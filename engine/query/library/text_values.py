@@ -9,14 +9,14 @@ from functools import partial
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name, quote_text
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
-from exdbsql.schema.base.size_limits import SMALL, byte_length, check_size
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.lexer.identifiers import quote_name, quote_text
+from exdbsql.schema.memory.size_limits import SMALL, byte_length, check_size
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.types.sql_types import INTEGER
 from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.values.array import Array
+from exdbsql.schema.versioning.overrides import overridable
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 _MAX_DIGITS: Final = 10

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.tokens import scan, tokenize
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.tokens import scan, tokenize
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.utility_reader import UtilityReader
 

@@ -14,11 +14,11 @@ from decimal import Decimal
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.query.functions.relative_dates import is_relative
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.preemption import yielding
-from exdbsql.schema.base.tokens import TokenKind, scan
+from exdbsql.schema.lexer.tokens import TokenKind, scan
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.number_types import read_numeric
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, NUMERIC, SqlType
+from exdbsql.schema.versioning.overrides import overridable
 
 _STRING: Final = r"'[^']*+(?>''[^']*+)*+'"
 _ESCAPED: Final = r"'[^'\\]*+(?>(?:''|\\\\)[^'\\]*+)*+'"

@@ -28,8 +28,8 @@ from operator import itemgetter
 from typing import Any, Final
 
 from exdbsql.engine.query.parser.lexical import spelled
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.statements import first_word
+from exdbsql.schema.lexer.statements import first_word
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 MAX_FORMS: Final = 32
 """A list with more forms in one column is parsed whole."""

@@ -1,8 +1,8 @@
 """Gives the parser, the binder and the rules the stack that a deeply nested statement needs.
 
-They recurse in bounded stack segments (`exdbsql.schema.base.recursion`). If the caller has left too little stack, the
-work is repeated in a new thread. DDL from the cluster's log always runs in a new thread, because its outcome must not
-depend on one node's stack depth (deterministic certification, docs/consensus.md).
+They recurse in bounded stack segments (`exdbsql.schema.threads.recursion`). If the caller has left too little stack,
+the work is repeated in a new thread. DDL from the cluster's log always runs in a new thread, because its outcome must
+not depend on one node's stack depth (deterministic certification, docs/consensus.md).
 """
 
 import contextvars
@@ -11,7 +11,7 @@ from functools import partial
 from typing import TypeVar
 
 from exdbsql.engine.mvcc.base.empty_stack import with_room
-from exdbsql.schema.base.recursion import too_complex
+from exdbsql.schema.threads.recursion import too_complex
 
 T = TypeVar("T")
 

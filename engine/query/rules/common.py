@@ -13,8 +13,8 @@ from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Access, Plan, Scan, holds_plan, plan_fields
 from exdbsql.engine.query.ir.statements import STATEMENT_FIELDS, Change
-from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.table import IndexDef, Table
+from exdbsql.schema.threads.recursion import recursive
 
 Part = TypeVar("Part", bound=Plan | Change)
 

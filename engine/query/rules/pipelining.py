@@ -54,7 +54,7 @@ from exdbsql.engine.query.ir.volatility import (
     is_volatile,
 )
 from exdbsql.engine.query.library.series import ITERATORS
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 _MOST_SUBQUERIES: Final = 100
 """Nested generators use the stack, so a statement with more pipelined subqueries than this builds lists instead."""

@@ -30,8 +30,8 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.statements import BoundStatement
-from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, UUID, SqlType
 
 

@@ -21,7 +21,7 @@ from exdbsql.engine.query.runtime import (
     windows,
 )
 from exdbsql.engine.query.runtime.real_sums import sum_real
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.types.sql_types import GUARD_NAMES
 
 ALL_NAMES: Final[dict[str, object]] = {

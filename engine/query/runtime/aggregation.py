@@ -23,8 +23,8 @@ from exdbsql.engine.query.runtime.arithmetic import (
 )
 from exdbsql.engine.query.runtime.ordering import sorted_in_runs
 from exdbsql.engine.query.runtime.variances import running_spreads, variance_of_sums
-from exdbsql.schema.base.preemption import yielding
-from exdbsql.schema.base.size_limits import check_size
+from exdbsql.schema.memory.size_limits import check_size
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.special_numbers import ordered_float, special
 

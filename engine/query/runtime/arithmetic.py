@@ -11,12 +11,12 @@ from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decim
 from typing import Any, Final, NoReturn
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.decimal_context import EXACT, new_context
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.threads.decimal_context import EXACT, new_context
 from exdbsql.schema.values.float_digits import double_for_real
 from exdbsql.schema.values.numbers import NUMERIC_MAX_EXPONENT, NUMERIC_MIN_EXPONENT, without_exponent
 from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN, special
+from exdbsql.schema.versioning.overrides import overridable
 
 NUMERIC_CONTEXT: Final = new_context(
     prec=NUMERIC_MAX_EXPONENT + 1 - NUMERIC_MIN_EXPONENT, Emax=NUMERIC_MAX_EXPONENT, Emin=-200_000

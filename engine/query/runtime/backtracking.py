@@ -10,8 +10,8 @@ from math import inf, log2
 from re import _parser  # type: ignore[attr-defined]  # it is not documented
 from typing import Any, Final
 
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.threads.preemption import yielding
 
 _STEPS: Final = 2**20
 """So many steps may a search with `re` take, which nothing can interrupt: some hundredths of a second."""

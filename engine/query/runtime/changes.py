@@ -10,8 +10,8 @@ from exdbsql.engine.txn.writes.conflicts import find_conflict, find_conflicts, i
 from exdbsql.engine.txn.writes.references import check_references
 from exdbsql.engine.txn.writes.rows import check_keys, insert_rows
 from exdbsql.engine.txn.writes.statement import Statement
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.sqlstate import CARDINALITY_VIOLATION, INSUFFICIENT_PRIVILEGE, WITH_CHECK_OPTION_VIOLATION
 
 

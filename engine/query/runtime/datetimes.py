@@ -8,9 +8,9 @@ from operator import attrgetter
 from typing import Any, Final
 
 from exdbsql.engine.query.runtime.arithmetic import numeric_divide
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.decimal_context import EXACT
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.threads.decimal_context import EXACT
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.infinity import Infinite, midnight
 from exdbsql.schema.values.interval_units import unit_named

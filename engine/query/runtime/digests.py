@@ -10,10 +10,10 @@ from typing import Any
 
 from exdbsql.engine.txn.table_scan import StreamingScan
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.row_security import require_unrestricted
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.codec import pack
 
 _BITS = 128

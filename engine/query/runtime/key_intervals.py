@@ -13,8 +13,8 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.base.keys import canonical
 from exdbsql.engine.query.ir.plan import KeyTest
 from exdbsql.engine.query.runtime.patterns import PREFIX_FUNCTIONS, matches_only, next_start
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.session_zone import without_zone
 

@@ -14,8 +14,8 @@ from typing import Any, Final
 
 from exdbsql.engine.query.runtime.backtracking import Tree, exclude_each_other
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 
 _STEPS: Final = 2**22
 """So many places may be visited to find one end: some seconds."""

@@ -11,7 +11,7 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.query.ir.plan import RangeAccess
 from exdbsql.engine.query.runtime.ordering import Key, first_rows, sorted_rows
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 
 _FIRST_ROWS: Final = 128
 _FIRST_PREFIX: Final = 32

@@ -17,7 +17,7 @@ from operator import is_, itemgetter
 from types import FunctionType
 from typing import Any, Final
 
-from exdbsql.schema.base.preemption import give_way, is_scheduled, preempted, yielding
+from exdbsql.schema.threads.preemption import give_way, is_scheduled, preempted, yielding
 
 Key = tuple[int, bool, bool]
 """(position in the row, descending, NULLs first)."""

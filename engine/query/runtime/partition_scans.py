@@ -12,7 +12,7 @@ from exdbsql.engine.partitions.tree import Leaf, PartitionTree
 from exdbsql.engine.query.ir.plan import RangeAccess
 from exdbsql.engine.query.runtime.ordered_rows import range_order
 from exdbsql.engine.txn.reads import Reads
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 
 Read = Callable[[Leaf], Iterable[Any]]
 """Reads the rows of a leaf, or its items for a keyed scan."""

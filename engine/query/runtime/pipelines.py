@@ -5,7 +5,7 @@ from itertools import chain, zip_longest
 from typing import Any
 
 from exdbsql.engine.mvcc.base.versions import Row
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 
 
 class Spool:

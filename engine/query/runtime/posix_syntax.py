@@ -11,8 +11,8 @@ from functools import cache
 from itertools import groupby
 from typing import Final
 
-from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.threads.preemption import give_way, preempted
 
 ASCII_CLASSES: Final = {
     "alpha": "a-zA-Z",

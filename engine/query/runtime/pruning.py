@@ -16,8 +16,8 @@ from exdbsql.engine.partitions.tree import Branch, Leaf, PartitionTree
 from exdbsql.engine.query.ir.plan import KeyTest, Pruning
 from exdbsql.engine.query.runtime.key_intervals import EVERYTHING, NULL, Edge, Interval, intersection, intervals
 from exdbsql.engine.query.runtime.ranges import Box
-from exdbsql.schema.base.preemption import yielding
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.preemption import yielding
+from exdbsql.schema.threads.recursion import recursive
 
 _MOST_KEYS: Final = 4096
 """Lists on several key parts multiply. Beyond this many combinations, later parts are ignored."""

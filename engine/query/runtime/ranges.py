@@ -22,7 +22,7 @@ from exdbsql.engine.query.runtime.key_intervals import (
     point,
 )
 from exdbsql.engine.txn.reads import Reads
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 
 Part = tuple[Any, ...]
 Box = dict[int, list[Interval]]

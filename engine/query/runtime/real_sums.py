@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from math import isfinite
 
 from exdbsql.engine.query.runtime.arithmetic import check_float
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 
 
 def sum_real(values: Sequence[float]) -> float | None:

@@ -22,11 +22,11 @@ from exdbsql.engine.query.runtime.backtracking import Translator, parsed, plain_
 from exdbsql.engine.query.runtime.longest_match import EndFinder, end_finder
 from exdbsql.engine.query.runtime.posix_syntax import in_python, without_prefix
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
-from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError
+from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.memory.size_limits import checked_join
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
+from exdbsql.schema.versioning.overrides import overridable
 
 if TYPE_CHECKING:
     import regex

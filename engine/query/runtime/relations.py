@@ -8,8 +8,8 @@ from operator import itemgetter
 from typing import Any, Final, NoReturn
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError, Error, IntegrityError, ProgrammingError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.text_types import value_in_message
 from exdbsql.schema.values.array import Array
 

@@ -26,10 +26,10 @@ from exdbsql.engine.txn.row_locker import RowLocker
 from exdbsql.engine.txn.row_locks import changed_rows, follow_moves, lock_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lock_modes import KEY_SHARE, ROW_STRENGTHS, SHARED
-from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.errors import ConflictError, OperationalError
+from exdbsql.schema.isolation.lock_modes import KEY_SHARE, ROW_STRENGTHS, SHARED
 from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.threads.preemption import give_way
 from exdbsql.schema.types.value_size import memory_size
 
 Run = Callable[[Any, tuple[Any, ...]], Any]

@@ -16,7 +16,7 @@ from typing import Any, Final
 from exdbsql.engine.query.runtime.arithmetic import WIDE_CONTEXT
 from exdbsql.engine.query.runtime.real_sums import sum_real
 from exdbsql.engine.query.runtime.variances import running_spreads, variance_of_sums
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.special_numbers import ordered_float
 

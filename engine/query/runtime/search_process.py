@@ -17,8 +17,8 @@ from typing import Any, Final
 import regex
 
 from exdbsql.engine.query.runtime import search_worker
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.preemption import blocking, give_way, is_scheduled
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.preemption import blocking, give_way, is_scheduled
 
 MAX_PROCESSES: Final = min(4, os.cpu_count() or 1)
 """The limit for the clients of a server. Other threads do not wait, because one of them applies the cluster's log."""

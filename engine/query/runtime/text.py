@@ -7,10 +7,10 @@ from typing import Any, AnyStr, Final
 
 from exdbsql.engine.query.runtime.letter_case import lower_case, upper_case
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
-from exdbsql.schema.base.size_limits import SMALL, byte_length, check_size, checked_join
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.memory.size_limits import SMALL, byte_length, check_size, checked_join
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.types.text_types import utf8
 
 _MAX_STEPS: Final = 2**22

@@ -5,7 +5,7 @@ from decimal import Decimal
 from math import isfinite
 
 from exdbsql.engine.query.runtime.arithmetic import WIDE_CONTEXT, check_float, numeric_divide, rounded_root, scale_of
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN
 
 

@@ -37,7 +37,7 @@ from exdbsql.engine.query.runtime.window_ranges import (
     sliding_extremes,
     smaller,
 )
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.special_numbers import ordered_float
 
 _NARROW: Final = 24

@@ -12,8 +12,8 @@ from datetime import date
 from decimal import Decimal
 from typing import Any, Final, NamedTuple
 
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.interval_arithmetic import add_interval
 

@@ -26,7 +26,7 @@ from exdbsql.engine.query.runtime.arithmetic import (
 )
 from exdbsql.engine.query.runtime.real_sums import sum_real
 from exdbsql.engine.query.runtime.variances import variance_of_sums
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.special_numbers import SpecialNumeric, ordered_float
 
 

@@ -18,8 +18,8 @@ from exdbsql.engine.query.runtime.ordering import sorted_in_runs
 from exdbsql.engine.query.runtime.window_aggregates import Aggregation, ends_repeated, over_frames, running, sliding
 from exdbsql.engine.query.runtime.window_frames import RUNNING, WHOLE, WindowFrame, frames_of, offset_of, places_of
 from exdbsql.engine.query.runtime.window_ranges import SKIPPED
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import yielding
 
 Part = Sequence[int]
 """Row numbers; all of them, in their order, as a range."""

@@ -10,9 +10,9 @@ from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.labels import is_label, takes_labels
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BPCHAR, CHAR, TEXT, SqlType
+from exdbsql.schema.versioning.overrides import overridable
 
 
 @overridable

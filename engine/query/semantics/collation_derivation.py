@@ -9,11 +9,11 @@ from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Accumulator, Call, Column, Expr, Fold, RowSubquery, ScalarSubquery
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.txn.routine_host import RoutineCall
-from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.collations import (
     CODE_POINT_COLLATIONS,
     ICU_SUFFIX,

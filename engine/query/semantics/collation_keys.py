@@ -30,10 +30,10 @@ from exdbsql.engine.query.semantics.collation_derivation import (
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.nondeterministic import EqualityKeys, KeyFunction, key_call, keyed_plan
 from exdbsql.engine.query.semantics.padding_keys import has_mixed_padding, unpadded_key, with_padding_keys
-from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import PADDING_RULE, IndexColumn, Table
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.collations import is_nondeterministic
 from exdbsql.schema.types.sql_types import TEXT
 

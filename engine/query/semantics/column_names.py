@@ -10,9 +10,9 @@ from typing import Final
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr, ScalarSubquery
 from exdbsql.engine.query.ir.plan import output_columns, walk
 from exdbsql.engine.query.semantics import other_dialects
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.versioning.overrides import overridable
 
 NAMELESS: Final = "?column?"
 _LIKE_FUNCTIONS: Final = {syntax.Exists: "exists", syntax.Array: "array", syntax.ArrayQuery: "array", syntax.Row: "row"}

@@ -18,16 +18,16 @@ from exdbsql.engine.query.semantics.name_log import NameLog
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.txn.routine_host import RoutineCall, Variable
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.errors import DatabaseError, Hint, NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import did_you_mean
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, split_name
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import ALL_NAMES, STORED_PATH, Names, note_names
 from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import ParsedStatement, Placeholders
 from exdbsql.schema.types.domain_types import base_and_domain

@@ -12,9 +12,9 @@ from exdbsql.engine.query.ir.expressions import Call, Case, Compare, Expr, InLis
 from exdbsql.engine.query.ir.plan import CHILD_FIELDS
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.threads.recursion import recursive
 
 MAX_SETS: Final = 4096
 Places = tuple[int, ...]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 
 if TYPE_CHECKING:

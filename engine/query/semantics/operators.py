@@ -31,11 +31,10 @@ from exdbsql.engine.query.semantics.labels import is_label
 from exdbsql.engine.query.semantics.padding_keys import REPLACE_ELEMENTS
 from exdbsql.engine.query.semantics.partition_rows import as_common_rows, as_parent_row
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base import decimal_context
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import leftmost
+from exdbsql.schema.threads import decimal_context
 from exdbsql.schema.types.catalog_types import CatalogType, cast_result, is_vector
 from exdbsql.schema.types.sql_types import (
     BOOLEAN,
@@ -52,6 +51,7 @@ from exdbsql.schema.types.sql_types import (
     TIME,
     SqlType,
 )
+from exdbsql.schema.versioning.overrides import overridable
 
 COMPARISONS: Final = {"=": "==", "<>": "!=", "<": "<", "<=": "<=", ">": ">", ">=": ">="}
 """The comparison operators of SQL, and their names in `Compare`."""

@@ -24,7 +24,7 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 

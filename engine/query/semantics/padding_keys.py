@@ -14,7 +14,7 @@ from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.statements import STATEMENT_FIELDS
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BPCHAR, SqlType
 from exdbsql.schema.values.array import Array
 

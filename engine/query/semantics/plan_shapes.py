@@ -7,7 +7,7 @@ from typing import Any, Final, Generic, Protocol, TypeVar
 
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 CACHED_SHAPES: Final = 1024
 _CACHED_VARIANTS: Final = 64

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from exdbsql.engine.txn.routine_host import RoutineCall, Variable, Variables
-from exdbsql.schema.base.statements import StatementText, split_statements
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.lexer.statements import StatementText, split_statements
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.routines import Routine
 
 

@@ -16,12 +16,12 @@ from exdbsql.engine.query.ir.plan import AggregateCall, Origin
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, split_name
 from exdbsql.schema.errors import Hint
+from exdbsql.schema.lexer.identifiers import did_you_mean
+from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, split_name
 from exdbsql.schema.model.oids import Oids
 from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType
 

@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.txn.routine_host import Variable, Variables
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import Error
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import SqlType
 
 

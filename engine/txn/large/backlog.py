@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.engine.disk.record_file import RecordFile
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.txn.large import spilling
-from exdbsql.schema.base.preemption import give_way
+from exdbsql.schema.threads.preemption import give_way
 from exdbsql.schema.types.codec import pack, unpack_tuples
 from exdbsql.schema.types.value_size import memory_size
 

@@ -27,8 +27,8 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import cascade_of, relied_on, removed_values, subject_of, violation_of
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Waivers
-from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.threads.steps import Steps
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState

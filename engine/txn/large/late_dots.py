@@ -12,7 +12,7 @@ from typing import Final
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.dots.version_vectors import DotRun, Dots, KeyDots, covers
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
-from exdbsql.schema.base.dot_set import Dot
+from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.types.codec import unpack_tuples
 
 STEP_DOTS: Final = 500

@@ -18,8 +18,8 @@ from exdbsql.engine.txn.large.spilling import (
     spill_table,
 )
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.types.column_batches import BATCH_ROWS, pack_batches, unpack_batch
 
 if TYPE_CHECKING:

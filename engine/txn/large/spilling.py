@@ -19,8 +19,8 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.threads.preemption import yielding
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState

@@ -14,11 +14,11 @@ from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.row_locks import catch_up, lock_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lock_modes import FOR_UPDATE
-from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError, IntegrityError, NotSupportedError, OperationalError
+from exdbsql.schema.isolation.lock_modes import FOR_UPDATE
 from exdbsql.schema.model.large_objects import MAX_BYTES, PAGE_BYTES, LargeObject, missing_object
 from exdbsql.schema.model.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS
+from exdbsql.schema.threads.preemption import give_way, preempted
 
 _NEW_OIDS: Final = range(2**14, 2**31)
 """Programs often keep the OID in an ``integer``."""

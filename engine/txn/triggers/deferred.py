@@ -8,14 +8,14 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.txn.large.backlog import Backlog, room_for
 from exdbsql.engine.txn.routine_host import TriggerFunction
 from exdbsql.engine.txn.triggers.relations import CompiledTrigger
-from exdbsql.schema.base.preemption import give_way, preempted
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_changes import detached_leaves, narrowed_leaves
 from exdbsql.schema.model.partition_tree import partitions_of, subtree_of
 from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.sqlstate import OBJECT_IN_USE
+from exdbsql.schema.threads.preemption import give_way, preempted
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Final, get_args
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.txn.routine_host import TriggerCall, TriggerFunction
 from exdbsql.engine.txn.triggers.built_in import built_in_function
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS, Event
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction

@@ -21,12 +21,12 @@ from exdbsql.engine.txn.triggers.events import Events, RowEvent, fire
 from exdbsql.engine.txn.waivers import is_enforced, waive
 from exdbsql.engine.txn.writes.partitions import PartitionWriter, in_root, routing_of
 from exdbsql.engine.txn.writes.references import Child, Gone, check_children, check_references, locked_children
-from exdbsql.schema.base.lock_modes import KEY_SHARE, REPLACED, UPDATED
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
+from exdbsql.schema.isolation.lock_modes import KEY_SHARE, REPLACED, UPDATED
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.partition_references import all_copies
 from exdbsql.schema.model.partition_tree import original_of
 from exdbsql.schema.model.table import ReferentialAction
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.writes.statement import Statement

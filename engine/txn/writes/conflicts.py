@@ -14,7 +14,7 @@ from exdbsql.engine.txn.row_locker import NEW_KEY, Need
 from exdbsql.engine.txn.row_locks import catch_up, changed_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.rows import newer_holders
-from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.threads.preemption import give_way, preempted
 
 _LARGEST_BATCH: Final = 1024
 FEW_ROWS: Final = 8

@@ -21,10 +21,10 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS, EventTriggers
 from exdbsql.engine.txn.writes.conflicts import find_conflict, lock_proposed
 from exdbsql.engine.txn.writes.rows import Changed
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.triggers import Event
+from exdbsql.schema.threads.preemption import yielding
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.writes.statement import Statement

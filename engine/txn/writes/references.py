@@ -20,11 +20,11 @@ from exdbsql.engine.txn.table_scan import reads_disk
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import is_enforced, waive, waivers_of
 from exdbsql.engine.txn.writes.rows import Changed
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED
-from exdbsql.schema.base.lock_modes import KEY_SHARE
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
+from exdbsql.schema.isolation.lock_modes import KEY_SHARE
 from exdbsql.schema.model.partition_references import all_copies
 from exdbsql.schema.model.table import UniqueKey
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 
 Gone = dict[Value, Row | None]
 """Each referenced value that a change has removed, with the new version of its row, or None after a deletion."""

@@ -28,11 +28,11 @@ from exdbsql.engine.txn.row_locker import NEW_KEY, Need
 from exdbsql.engine.txn.row_locks import catch_up, lock_rows
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED
-from exdbsql.schema.base.lock_modes import PROBE, REPLACED
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import Error, IntegrityError
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
+from exdbsql.schema.isolation.lock_modes import PROBE, REPLACED
 from exdbsql.schema.sqlstate import UNIQUE_VIOLATION
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 
 Changed = dict[Key, Row | None]
 """The keys that a statement has written, each with the row that it has replaced, or None."""

@@ -27,10 +27,10 @@ from exdbsql.engine.txn.triggers.events import Events, RowEvent, Transition, app
 from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS, EventTriggers, RelationTriggers
 from exdbsql.engine.txn.writes.actions import awaits_later_rows, run_after
 from exdbsql.engine.txn.writes.rows import Changed, check_keys, insert_rows
-from exdbsql.schema.base.lock_modes import REPLACED
-from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.isolation.lock_modes import REPLACED
 from exdbsql.schema.model.triggers import Event
+from exdbsql.schema.threads.preemption import give_way, preempted
 
 _NO_TRANSITION = Transition()
 

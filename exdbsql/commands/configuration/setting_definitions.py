@@ -25,15 +25,14 @@ from exdbsql.commands.configuration.setting_types import (
 )
 from exdbsql.commands.configuration.tuning_settings import TUNING
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.declared_settings import DeclaredSetting
-from exdbsql.schema.base.encodings import python_encoding
-from exdbsql.schema.base.identifiers import quote_names
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
-from exdbsql.schema.base.manifests import manifests
-from exdbsql.schema.base.version import PACKAGE_VERSION
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.model.search_path import split_identifiers
+from exdbsql.schema.extensions.declared_settings import DeclaredSetting
+from exdbsql.schema.extensions.manifests import manifests
+from exdbsql.schema.files.encodings import python_encoding
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
+from exdbsql.schema.lexer.identifiers import quote_names, split_identifiers
 from exdbsql.schema.values.session_zone import parse_zone
+from exdbsql.schema.versioning.version import PACKAGE_VERSION
 
 SERVER_VERSION = PACKAGE_VERSION
 

@@ -12,9 +12,9 @@ from math import isfinite
 from typing import Final
 
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 Check = Callable[[str, str], str]
 """Takes a setting's name and a value; returns the value as SHOW displays it, or raises 22023 or 0A000."""

@@ -21,9 +21,9 @@ from exdbsql.commands.configuration.setting_definitions import (
 from exdbsql.commands.configuration.setting_types import Setting
 from exdbsql.commands.configuration.tuning_settings import TUNING
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER, denied
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.values.date_style import DateStyle, parse_date_style
 from exdbsql.schema.values.session_zone import parse_zone
 

@@ -7,8 +7,8 @@ from typing import Any, Final
 from exdbsql.common.binary_rows import encode_rows, field_encoder
 from exdbsql.common.binary_values import INT16, INT32, binary_codec
 from exdbsql.common.result import Row
-from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.types.sql_types import SqlType
 
 _SIGNATURE: Final = b"PGCOPY\n\xff\r\n\0"

@@ -33,8 +33,6 @@ from exdbsql.engine.txn.large.pending_rows import PendingRows
 from exdbsql.engine.txn.large.spilling import sampled_size, spill_table
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.identifiers import did_you_mean, quote_names
-from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.errors import (
     DataError,
@@ -43,6 +41,8 @@ from exdbsql.schema.errors import (
     NotSupportedError,
     ProgrammingError,
 )
+from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK
+from exdbsql.schema.lexer.identifiers import did_you_mean, quote_names
 from exdbsql.schema.model.row_security import is_restricted
 from exdbsql.schema.model.table import REPLICATED, Column, Identity, Table
 from exdbsql.schema.types.wider_types import includes

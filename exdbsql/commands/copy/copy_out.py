@@ -11,9 +11,9 @@ from exdbsql.commands.copy.writing import RowWriter
 from exdbsql.commands.result_rows import ResultRows
 from exdbsql.common.result import Answer, ColumnInfo, Shape
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.identifiers import quote_names
 from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_names
 from exdbsql.schema.model.row_types import system_table
 
 

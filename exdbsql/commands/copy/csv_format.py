@@ -10,8 +10,8 @@ from collections.abc import Callable, Sequence
 from exdbsql.commands.copy.options import EVERY, CopyOptions
 from exdbsql.commands.copy.records import END_OF_DATA
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import give_way, preempted
 
 
 def split_csv(record: str, options: CopyOptions) -> list[tuple[str, bool]]:

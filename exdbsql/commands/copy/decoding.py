@@ -2,7 +2,7 @@
 
 import codecs
 
-from exdbsql.schema.base.encodings import BYTE_ORDER_MARK, LONGEST_MARK, marked_encoding
+from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, LONGEST_MARK, marked_encoding
 
 
 class Decoder:

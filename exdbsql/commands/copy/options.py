@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.encodings import python_encoding
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.files.encodings import python_encoding
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 TEXT: Final = "text"
 CSV: Final = "csv"

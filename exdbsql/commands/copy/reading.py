@@ -19,9 +19,9 @@ from exdbsql.commands.copy.options import CopyOptions
 from exdbsql.commands.copy.records import END_OF_DATA, Records, check_ends
 from exdbsql.commands.copy.text_format import invalid_bytes, split_text, unescaped
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.preemption import yielding
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import DataError, Error, ProgrammingError
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.sql_types import SqlType
 
 SHOWN = 100

@@ -19,8 +19,8 @@ from exdbsql.commands.copy.replaced_file import replacing
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.common.result import Answer
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.local_paths import refuse_url
 from exdbsql.schema.errors import OperationalError, ProgrammingError
+from exdbsql.schema.files.local_paths import refuse_url
 
 
 def run_copy(session: CommandSession, copy: Copy) -> Answer:

@@ -15,9 +15,9 @@ from typing import Any, Final
 
 from exdbsql.commands.copy.options import BINARY, CSV, EVERY, TEXT, CopyOptions, options_of, repeated
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.tokens import TokenKind
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.utility_reader import UtilityReader
 

@@ -14,8 +14,8 @@ from exdbsql.commands.copy.options import CopyOptions
 from exdbsql.commands.copy.text_format import text_writer
 from exdbsql.common.text_columns import around_nulls, text_column
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.value_size import rows_fit
 from exdbsql.schema.values import date_style, object_names

@@ -7,8 +7,8 @@ DDL on the tables of the selected constraints.
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.syntax.control import InvalidateConstraints
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.lock_modes import SHARE_UPDATE_EXCLUSIVE_LOCK
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.isolation.lock_modes import SHARE_UPDATE_EXCLUSIVE_LOCK
 from exdbsql.schema.model.ddl_actions import ValidateConstraint
 from exdbsql.schema.model.ddl_statements import AlterTable
 

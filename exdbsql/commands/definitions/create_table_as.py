@@ -23,13 +23,12 @@ from exdbsql.engine.txn.large.pending_rows import PendingRows, sized_batches
 from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.rows import insert_rows
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.manifests import listing
-from exdbsql.schema.base.startup import in_startup_schema
-from exdbsql.schema.base.stored_names import schema_of
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.extensions.manifests import listing
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import schema_of
 from exdbsql.schema.model.ddl_statements import CreateTable
 from exdbsql.schema.model.printer import storage_clause
 from exdbsql.schema.model.table import Table
@@ -39,6 +38,7 @@ from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.pseudo_types import is_pseudo
 from exdbsql.schema.types.sql_types import BPCHAR, TEXT, SqlType, array_of
 from exdbsql.schema.types.type_names import stored_type_sql
+from exdbsql.schema.versioning.startup import in_startup_schema
 
 
 def create_table_as(session: CommandSession, transaction: Transaction, statement: CreateTableAs) -> int:

@@ -7,11 +7,11 @@ from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.engine.query.definitions.date_literals import with_iso_dates
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, EXCLUSIVE
 from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.ddl.like import plain_statements
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, EXCLUSIVE
 from exdbsql.schema.model.ddl_statements import CreateTableLike
 from exdbsql.schema.model.table import Column, Table, TableKind
 from exdbsql.schema.types.catalog_types import CatalogType

@@ -22,9 +22,9 @@ from exdbsql.engine.ddl.table_locks import (
 )
 from exdbsql.engine.ddl.temporary import for_temporary, split_by_sort
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.stored_names import bare_name, is_temporary_name
 from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.errors import ConflictError, Error, NotSupportedError, OperationalError
+from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
     AlterDatabase,

@@ -19,15 +19,13 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.deferred import check_not_in_use
 from exdbsql.engine.txn.writes.rows import check_keys, insert_rows
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, EXCLUSIVE_LOCK
-from exdbsql.schema.base.notices import Notice
-from exdbsql.schema.base.startup import in_startup_schema
-from exdbsql.schema.base.stored_names import is_temporary_name
 from exdbsql.schema.changes.materialized_views import require_materialized_view
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.ddl.resolution import resolved_ddl
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.isolation.lock_modes import ACCESS_EXCLUSIVE_LOCK, EXCLUSIVE_LOCK
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import is_temporary_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.ddl_statements import CreateView
 from exdbsql.schema.model.printer import storage_clause
@@ -35,9 +33,11 @@ from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.shown_text import shown_text
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.notices import Notice
 from exdbsql.schema.types.collations import collate_sql
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import stored_type_sql
+from exdbsql.schema.versioning.startup import in_startup_schema
 
 
 def materialize(session: CommandSession, statement: Materialize) -> tuple[str, int]:

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.engine.query.definitions.partition_keys import partition_key_types
-from exdbsql.schema.base.identifiers import quote_text
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.lexer.identifiers import quote_text
 from exdbsql.schema.model.ddl_actions import AttachPartition, DetachPartition
 from exdbsql.schema.model.ddl_statements import AlterTable, CreatePartition, DdlStatement
 from exdbsql.schema.model.expressions import literal_value

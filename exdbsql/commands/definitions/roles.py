@@ -11,17 +11,17 @@ from exdbsql.cluster.features import LEVEL_3_DDL
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.syntax.control import AccessText
 from exdbsql.engine.ddl.temporary import for_temporary, split_by_sort
-from exdbsql.schema.base.notices import Notice
-from exdbsql.schema.base.passwords import redact
-from exdbsql.schema.base.stored_names import without_prefixes
-from exdbsql.schema.base.tokens import tokenize
 from exdbsql.schema.changes.privilege_changes import change_access
+from exdbsql.schema.credentials.passwords import redact
 from exdbsql.schema.ddl.access import AccessParser
 from exdbsql.schema.ddl.resolution import ResolvingReader
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import without_prefixes
+from exdbsql.schema.lexer.tokens import tokenize
 from exdbsql.schema.model.access import PUBLIC, Access
 from exdbsql.schema.model.access_actions import AccessAction, AlterDefaults, GrantPrivileges, GrantRoles, SetOwner
 from exdbsql.schema.model.ddl_statements import AccessChange
+from exdbsql.schema.notices import Notice
 from exdbsql.schema.sqlstate import INVALID_CATALOG_NAME, SYNTAX_ERROR
 
 STARTUP_DATABASE: Final = "schema"

@@ -15,19 +15,19 @@ from exdbsql.engine.query.binder.changes.triggers import bound_condition
 from exdbsql.engine.query.definitions.code_privileges import expression_requirements
 from exdbsql.engine.query.definitions.routine_resolution import check_defaults
 from exdbsql.engine.routines.compiler import validate_routine
-from exdbsql.schema.base.notices import Notice
-from exdbsql.schema.base.stored_names import (
+from exdbsql.schema.changes.policy_entries import find_policy
+from exdbsql.schema.changes.routine_entries import current
+from exdbsql.schema.changes.routine_rules import completed
+from exdbsql.schema.changes.routine_uses import all_uses, described
+from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema.lexer.identifiers import split_identifiers
+from exdbsql.schema.lexer.stored_names import (
     TEMPORARY_SCHEMA,
     is_temporary_name,
     schema_of,
     split_name,
     without_prefixes,
 )
-from exdbsql.schema.changes.policy_entries import find_policy
-from exdbsql.schema.changes.routine_entries import current
-from exdbsql.schema.changes.routine_rules import completed
-from exdbsql.schema.changes.routine_uses import all_uses, described
-from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.model.access import ObjectKey, language_key
 from exdbsql.schema.model.ddl_statements import (
     AlterRoutine,
@@ -45,8 +45,9 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routine_lookup import matching, missing_type, written_name
 from exdbsql.schema.model.routine_types import shown_type, user_type_name
 from exdbsql.schema.model.routines import RoutineName
-from exdbsql.schema.model.search_path import Names, split_identifiers
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.notices import Notice
 
 
 def with_session_settings(session: CommandSession, ddl: DdlText) -> DdlText:

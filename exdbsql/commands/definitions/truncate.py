@@ -14,10 +14,10 @@ from exdbsql.engine.query.definitions.utility_triggers import statement_triggers
 from exdbsql.engine.txn.constraints import changed_source_conflict
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.deferred import check_not_in_use
-from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.isolation.lock_modes import ACCESS_EXCLUSIVE_LOCK
+from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.model.ddl_statements import AlterSequence
 from exdbsql.schema.model.partition_references import keys_to_rows
 from exdbsql.schema.model.partition_tree import subtree_of

@@ -8,7 +8,7 @@ text to its plan again. A flood of long texts therefore evicts no plan.
 from typing import Final, Protocol
 from weakref import WeakValueDictionary
 
-from exdbsql.schema.base.caches import Evictable
+from exdbsql.schema.memory.caches import Evictable
 
 _MOST_PLAN_BYTES: Final = 256 * 2**20
 _LEAST_PLAN_BYTES: Final = 16 * 2**20

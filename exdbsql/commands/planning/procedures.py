@@ -10,8 +10,8 @@ from exdbsql.engine.query.prepare import Bound, Planner, PreparedStatement, Resu
 from exdbsql.engine.txn.routine_host import RoutineCall, RoutineHost
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.tokens import TokenKind, tokenize
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.utility_reader import UtilityReader
 

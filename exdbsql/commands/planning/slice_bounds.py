@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from typing import Final
 
 from exdbsql.common.result import Parameters
-from exdbsql.schema.base.identifiers import NOT_A_NAME
-from exdbsql.schema.base.tokens import Token, TokenKind, closing_token, scan
+from exdbsql.schema.lexer.identifiers import NOT_A_NAME
+from exdbsql.schema.lexer.tokens import Token, TokenKind, closing_token, scan
 from exdbsql.schema.model.references import replaced
 
 _CANDIDATE: Final = re.compile(r"\[\s*+(?::|/\*|--)")

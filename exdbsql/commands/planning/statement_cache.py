@@ -43,18 +43,18 @@ from exdbsql.engine.query.semantics.parameters import in_order
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statements import NO_USAGE
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.lock_modes import TableLocks
-from exdbsql.schema.base.preemption import yielding
-from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
 from exdbsql.schema.ddl.resolution import resolved_ddl
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.isolation.lock_modes import TableLocks
+from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.model.ddl_statements import DdlStatement, command_tag
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
 from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.parse import Placeholders
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.adaptation import adapt
 from exdbsql.schema.values.date_style import DEFAULT, DateStyle
 

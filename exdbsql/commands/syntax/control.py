@@ -55,19 +55,19 @@ from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange, read_evict,
 from exdbsql.commands.syntax.materialized_view_syntax import Materialize, read_create_materialized, read_refresh
 from exdbsql.common.result import Parameters
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.identifiers import quote_names
-from exdbsql.schema.base.isolation_levels import REPEATABLE_READ, SERIALIZABLE
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, KEYWORDS
-from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA
-from exdbsql.schema.base.tokens import Token, TokenKind, scan, tokenize
 from exdbsql.schema.ddl.access import LOOKAHEAD, is_access_statement, read_oid
 from exdbsql.schema.ddl.comments import read_comment_text
 from exdbsql.schema.ddl.storage import accept_tablespace
 from exdbsql.schema.ddl.table import accept_storage, accept_temporary, read_on_commit
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.isolation.isolation_levels import REPEATABLE_READ, SERIALIZABLE
+from exdbsql.schema.isolation.lock_modes import ACCESS_EXCLUSIVE_LOCK, KEYWORDS
+from exdbsql.schema.lexer.identifiers import quote_names
+from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA
+from exdbsql.schema.lexer.tokens import Token, TokenKind, scan, tokenize
 from exdbsql.schema.model.conflict_policy import NO_POLICY, ConflictPolicy
 from exdbsql.schema.model.table import OnCommit, StorageOption
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.sql_types import INTERVAL
 from exdbsql.schema.types.utility_reader import UtilityReader

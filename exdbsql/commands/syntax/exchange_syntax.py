@@ -13,7 +13,7 @@ from typing import Any
 
 from exdbsql.engine.query.filters.constants import with_parameters
 from exdbsql.engine.query.semantics.parameters import in_order
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.operators import read_expression
 from exdbsql.schema.syntax.reader import END, Placeholders, Reader, syntax_error

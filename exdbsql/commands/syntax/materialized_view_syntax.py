@@ -1,10 +1,10 @@
 """Parses the statements that run the query of a materialized view."""
 
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.ddl.materialized_views import read_query, read_with_data
 from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists
 from exdbsql.schema.ddl.storage import accept_tablespace, accept_view_parameters
 from exdbsql.schema.model.table import StorageOption
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.schema.base.manifests import Manifest
+from exdbsql.schema.extensions.manifests import Manifest
 
 SEND_FUNCTIONS: Final = {
     **{name: f"{name}send" for name in ("bool", "int2", "int4", "int8", "float4", "float8", "oid", "text", "bytea")},

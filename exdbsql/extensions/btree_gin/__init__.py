@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.schema.base.manifests import Manifest
+from exdbsql.schema.extensions.manifests import Manifest
 
 INDEXED_TYPES: Final = {
     f"{name.removeprefix('any')}_ops": name

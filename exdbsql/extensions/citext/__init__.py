@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.schema.base.manifests import Manifest
+from exdbsql.schema.extensions.manifests import Manifest
 
 _SHARED: Final = (
     *("max", "min", "regexp_match", "regexp_matches", "regexp_replace", "regexp_split_to_array"),

@@ -3,8 +3,7 @@
 from functools import total_ordering
 from typing import Any, Final
 
-from exdbsql.schema.base.size_limits import OBJECT_BYTES
-from exdbsql.schema.base.word_characters import word_pattern
+from exdbsql.schema.memory.size_limits import OBJECT_BYTES
 from exdbsql.schema.types.registry import BinaryForm, TypeDefinition
 from exdbsql.schema.types.text_types import text_conversions
 from exdbsql.schema.types.value_size import (
@@ -12,6 +11,7 @@ from exdbsql.schema.types.value_size import (
 )
 from exdbsql.schema.values.conversion import Conversions
 from exdbsql.schema.values.typed_value import TypedValue
+from exdbsql.schema.values.word_characters import word_pattern
 
 _as_text: Final = text_conversions().coerce
 

@@ -7,8 +7,8 @@ from typing import Any, Final
 from exdbsql.engine.query.functions.conversions import shape_of
 from exdbsql.extensions.hstore.value import Hstore, required_key
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.sql_types import BOOLEAN, SqlType
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.record import Record, Shape

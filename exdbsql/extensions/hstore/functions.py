@@ -10,7 +10,7 @@ from exdbsql.engine.query.functions.signatures import Function, Poly
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.extensions.hstore import conversions
 from exdbsql.extensions.hstore.value import Hstore
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.sql_types import BOOLEAN, JSON, JSONB, RECORD, TEXT, SqlType, array_of
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.jsonb import Jsonb

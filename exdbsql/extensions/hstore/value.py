@@ -8,8 +8,8 @@ from struct import Struct
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.json_text import ordered
 from exdbsql.schema.values.typed_value import TypedValue

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.schema.base.manifests import Manifest
+from exdbsql.schema.extensions.manifests import Manifest
 
 _SEARCHES: Final = ("<@", "?", "@", "@>", "~")
 MANIFEST: Final = Manifest(

@@ -9,8 +9,8 @@ from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.extensions.ltree import lquery, ltxtquery
 from exdbsql.extensions.ltree.value import Ltree
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, SqlType, array_of
 from exdbsql.schema.values.array import Array
 

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from exdbsql.engine.query.runtime.letter_case import lower_case
 from exdbsql.extensions.ltree.value import MOST_LEVELS, Ltree, check_levels, is_label, syntax_error
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.typed_value import CanonicalText
 
 _MODIFIERS: Final = "%@*"

@@ -6,7 +6,7 @@ from typing import Final
 
 from exdbsql.extensions.ltree.lquery import LabelPattern
 from exdbsql.extensions.ltree.value import Ltree, syntax_error
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.typed_value import CanonicalText
 
 _TOKEN: Final = re.compile(r"[!&|()]|[^\s!&|()]+")

@@ -5,10 +5,10 @@ from functools import total_ordering
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.word_characters import word_pattern
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.typed_value import TypedValue
+from exdbsql.schema.values.word_characters import word_pattern
 
 MOST_LEVELS: Final = 65535
 _LONGEST_LABEL: Final = 1000

@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from exdbsql.schema.base.declared_settings import DeclaredSetting
-from exdbsql.schema.base.manifests import Manifest
+from exdbsql.schema.extensions.declared_settings import DeclaredSetting
+from exdbsql.schema.extensions.manifests import Manifest
 
 THRESHOLD: Final = DeclaredSetting("pg_trgm.similarity_threshold", 0.3, (0, 1))
 WORD_THRESHOLD: Final = DeclaredSetting("pg_trgm.word_similarity_threshold", 0.6, (0, 1))

@@ -12,7 +12,7 @@ from exdbsql.engine.mvcc.indexing.operator_classes import AtLeast, OperatorClass
 from exdbsql.engine.query.runtime.letter_case import lower_case
 from exdbsql.extensions.pg_trgm import STRICT_THRESHOLD, THRESHOLD, WORD_THRESHOLD
 from exdbsql.extensions.pg_trgm.trigrams import trigrams, windows
-from exdbsql.schema.base.word_characters import word_pattern
+from exdbsql.schema.values.word_characters import word_pattern
 
 _ANY: Final = "\0"
 """Stands for unknown characters. No text contains it."""

@@ -9,8 +9,8 @@ from struct import Struct
 from typing import Final
 
 from exdbsql.extensions.pg_trgm.trigrams import by_word, trigrams
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
+from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 
 _REAL: Final = Struct("f")
 

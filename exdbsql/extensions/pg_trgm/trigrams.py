@@ -8,9 +8,9 @@ from itertools import chain
 from typing import Final
 
 from exdbsql.engine.query.runtime.letter_case import lower_case
-from exdbsql.schema.base.preemption import yielding
-from exdbsql.schema.base.size_limits import SMALL
-from exdbsql.schema.base.word_characters import word_pattern
+from exdbsql.schema.memory.size_limits import SMALL
+from exdbsql.schema.threads.preemption import yielding
+from exdbsql.schema.values.word_characters import word_pattern
 
 _ASCII_WORDS: Final = bytes(ord(chr(c).lower()) if c < 128 and chr(c).isalnum() else 32 for c in range(256))
 _CACHED_LENGTH: Final = 24

@@ -7,8 +7,8 @@ from typing import Final
 import bcrypt
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import blocking
 from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError
+from exdbsql.schema.threads.preemption import blocking
 
 MAX_COST: Final = 16
 """A call of the library cannot be cancelled. It takes about 4 seconds at this cost, and each step doubles that."""

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.schema.base.manifests import Manifest
+from exdbsql.schema.extensions.manifests import Manifest
 
 OPERATOR_FUNCTIONS: Final = {
     "&&": "range_overlaps", "@>": "range_contains", "<@": "range_contained_by", "<<": "range_before",

@@ -14,8 +14,8 @@ from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.extensions.ranges import OPERATOR_FUNCTIONS, values
 from exdbsql.extensions.ranges.values import RANGES, Extent, Multirange, Range
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT, SqlType, array_of
 

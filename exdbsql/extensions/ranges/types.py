@@ -8,9 +8,9 @@ from typing import Any, Final
 
 from exdbsql.extensions.ranges.values import RANGES, Extent, Multirange, Range
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
-from exdbsql.schema.base.size_limits import OBJECT_BYTES
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.memory.size_limits import OBJECT_BYTES
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.types.binary_numbers import NUMBER_FORMS
 from exdbsql.schema.types.registry import BinaryForm, Modifiers, TypeDefinition
 from exdbsql.schema.types.sql_types import SqlType

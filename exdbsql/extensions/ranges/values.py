@@ -23,8 +23,8 @@ from operator import attrgetter
 from typing import Any, ClassVar, Final, TypeAlias
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.types.sql_types import BIGINT, DATE, INTEGER, NUMERIC, TIMESTAMP, TIMESTAMPTZ, SqlType
 from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.typed_value import TypedValue

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.schema.base.manifests import Manifest
+from exdbsql.schema.extensions.manifests import Manifest
 
 _AGGREGATES: Final = ("agg_strict", "object_agg_strict", "object_agg_unique", "object_agg_unique_strict")
 

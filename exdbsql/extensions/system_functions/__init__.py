@@ -8,7 +8,7 @@ returns rows is a list of columns.
 from itertools import chain
 from typing import Final
 
-from exdbsql.schema.base.manifests import Manifest
+from exdbsql.schema.extensions.manifests import Manifest
 
 CONSTANTS: Final = {
     "pg_collation_actual_version(oid) text": None,

@@ -4,9 +4,9 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.extensions.system_functions.queries import Rows, query_rows, query_value
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.catalogs.declarations import CATALOGS
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.types.sql_types import INTEGER, OID, TEXT
 from exdbsql.schema.values.array import Array
 

@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from exdbsql.schema.base.declared_settings import DeclaredSetting
-from exdbsql.schema.base.manifests import Manifest
+from exdbsql.schema.extensions.declared_settings import DeclaredSetting
+from exdbsql.schema.extensions.manifests import Manifest
 
 
 def _qualified_configuration(name: str) -> str:

@@ -7,7 +7,7 @@ same words. The tables have Unicode 14 as PostgreSQL 15 applies it in the locale
 from functools import cache
 from typing import Final
 
-from exdbsql.schema.base.word_characters import WORD_RANGES, code_ranges
+from exdbsql.schema.values.word_characters import WORD_RANGES, code_ranges
 
 LETTER: Final = "\xe9"
 MARK: Final = "\xb4"

@@ -14,10 +14,10 @@ from exdbsql.extensions.text_search.characters import lower
 from exdbsql.extensions.text_search.parser import Token
 from exdbsql.extensions.text_search.stemmers import LANGUAGES, stemmer
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.identifiers import fold
-from exdbsql.schema.base.manifests import manifests
 from exdbsql.schema.errors import DatabaseError, DataError, ProgrammingError
+from exdbsql.schema.extensions.manifests import manifests
+from exdbsql.schema.lexer.identifiers import fold
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.typed_value import TypedValue
 

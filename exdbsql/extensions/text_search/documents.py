@@ -10,8 +10,8 @@ from exdbsql.extensions.text_search.parser import Token, tokens
 from exdbsql.extensions.text_search.query_syntax import parse_query, parse_web_search, without_stop_words
 from exdbsql.extensions.text_search.tsquery import AND, Node, Operand, Operator, TsQuery, followed_by
 from exdbsql.extensions.text_search.tsvector import MAX_LEXEME_BYTES, MAX_PLACES, MAX_POSITION, TsVector
-from exdbsql.schema.base.caches import Evictable, text_cache
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.memory.caches import Evictable, text_cache
+from exdbsql.schema.threads.preemption import yielding
 
 _MAX_CACHED: Final = 2**17
 """The number of pieces in the vocabularies of all configurations."""

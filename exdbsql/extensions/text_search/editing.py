@@ -13,8 +13,8 @@ from exdbsql.extensions.text_search.tsvector import (
     checked_lexeme,
 )
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.array import Array
 
 

@@ -17,9 +17,9 @@ from exdbsql.extensions.text_search.parser import Token, tokens
 from exdbsql.extensions.text_search.tsquery import TsQuery
 from exdbsql.extensions.text_search.tsvector import MAX_POSITION
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.types.sql_types import INTEGER
 from exdbsql.schema.values.conversion import shortened
 

@@ -14,7 +14,7 @@ from exdbsql.engine.mvcc.indexing.operator_classes import (
 )
 from exdbsql.extensions.text_search.tsquery import AND, NOT, OR, Operand, TsQuery
 from exdbsql.extensions.text_search.tsvector import TsVector
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 
 _MAX_DEPTH: Final = 32
 _ALL: Final = all_of(())

@@ -5,8 +5,8 @@ from typing import Any, Final
 from exdbsql.extensions.text_search.configurations import Configuration, Dictionary
 from exdbsql.extensions.text_search.parser import Token, tokens
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.conversion import shortened
 

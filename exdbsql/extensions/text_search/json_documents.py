@@ -11,8 +11,8 @@ from exdbsql.extensions.text_search.headline import headline
 from exdbsql.extensions.text_search.tsquery import TsQuery
 from exdbsql.extensions.text_search.tsvector import TsVector
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.json_text import check_text, write
 from exdbsql.schema.values.jsonb import Jsonb
 

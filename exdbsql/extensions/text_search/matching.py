@@ -10,7 +10,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from exdbsql.extensions.text_search.tsquery import AND, NOT, OR, PHRASE, Node, Operand, TsQuery, subtree_starts
 from exdbsql.extensions.text_search.tsvector import MAX_POSITION, WEIGHT_SHIFT, TsVector
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 
 Positions: TypeAlias = Callable[[int], Collection[int] | None]
 """Gives the positions of the operand with an index, or None if it occurs without positions."""

@@ -8,8 +8,8 @@ from exdbsql.extensions.text_search.rewriting import normalized, rewrite
 from exdbsql.extensions.text_search.tsquery import TsQuery
 from exdbsql.extensions.text_search.tsvector import WEIGHT_SHIFT, WEIGHTS
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import yielding
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction

@@ -9,7 +9,7 @@ from enum import IntEnum
 from typing import Final, Self
 
 from exdbsql.extensions.text_search.characters import LETTER, MARK, classified
-from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.threads.preemption import give_way, preempted
 
 
 class Token(IntEnum):

@@ -25,7 +25,7 @@ from exdbsql.extensions.text_search.tsvector import (
     syntax_error,
     unquoted,
 )
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 
 Expansion: TypeAlias = Callable[[Operand], Iterable[Node | None]]
 """Turns a written operand into a subquery in postfix order. None stands for a stop word."""

@@ -13,8 +13,8 @@ from exdbsql.extensions.text_search.matching import Program
 from exdbsql.extensions.text_search.tsquery import AND, PHRASE, Operator, TsQuery
 from exdbsql.extensions.text_search.tsvector import MAX_POSITION, WEIGHT_SHIFT, TsVector
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.array import Array
 
 Weights: TypeAlias = tuple[float, ...]

@@ -9,8 +9,8 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.extensions.text_search.tsquery import AND, MAX_NODES, OR, Node, Operand, TsQuery, lexeme_order
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import yielding
 
 MAX_DEPTH: Final = 100
 

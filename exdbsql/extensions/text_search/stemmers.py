@@ -14,7 +14,7 @@ from importlib.machinery import PathFinder
 from importlib.util import find_spec
 from typing import Any, Final
 
-from exdbsql.schema.base.outside_data import note_library
+from exdbsql.schema.versioning.outside_data import note_library
 
 _LIBRARY: Final = "snowballstemmer"
 ENGLISH_2_2: Final = "cbaf6db6f4864c37"

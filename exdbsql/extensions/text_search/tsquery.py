@@ -11,8 +11,8 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from exdbsql.extensions.text_search.tsvector import MAX_BYTES, WEIGHTS, TsVector, checked_lexeme, quoted, too_large
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.typed_value import TypedValue
 
 MAX_DISTANCE: Final = 16384

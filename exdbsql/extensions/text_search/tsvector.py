@@ -13,8 +13,8 @@ from operator import add
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.typed_value import TypedValue
 

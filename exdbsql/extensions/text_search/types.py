@@ -8,7 +8,7 @@ from exdbsql.extensions.text_search.configurations import Configuration, Diction
 from exdbsql.extensions.text_search.query_syntax import parse_query
 from exdbsql.extensions.text_search.tsquery import TsQuery
 from exdbsql.extensions.text_search.tsvector import TsVector
-from exdbsql.schema.base.caches import text_cache
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.types.registry import BinaryForm, Size, TypeDefinition
 from exdbsql.schema.types.value_size import slots_size
 from exdbsql.schema.values.conversion import Conversions, mismatch

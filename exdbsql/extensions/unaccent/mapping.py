@@ -9,7 +9,7 @@ import unicodedata
 from functools import cache
 from typing import Final
 
-from exdbsql.schema.base.word_characters import code_ranges
+from exdbsql.schema.values.word_characters import code_ranges
 
 _REPLACED: Final = """
 a1 a9 ab ad-ae b1 bb-183 187-18c 190-193 195-19a 19d-19e 1a0-1a5 1ab-1b0 1b2-1b6 1c4-1dc 1de-1e1 1e4-1ed 1f0-1f5 1f8-1fb

@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from exdbsql.schema.base.declared_settings import DeclaredSetting
-from exdbsql.schema.base.manifests import Manifest
+from exdbsql.schema.extensions.declared_settings import DeclaredSetting
+from exdbsql.schema.extensions.manifests import Manifest
 
 _TYPES: Final = ("vector", "halfvec", "sparsevec")
 _OF_EACH_TYPE: Final = (

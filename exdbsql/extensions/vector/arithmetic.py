@@ -13,8 +13,8 @@ from typing import Any, Final, TypeVar
 
 from exdbsql.extensions.vector.acceleration import numpy
 from exdbsql.extensions.vector.values import AnyVector, Dense, SparseVector, beyond_range, invalid, reals
-from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import give_way, preempted
 
 D = TypeVar("D", bound=Dense)
 

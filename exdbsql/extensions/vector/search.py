@@ -15,7 +15,7 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.query.runtime.batch_forms import BatchForm, Request
 from exdbsql.extensions.vector.acceleration import numpy
 from exdbsql.extensions.vector.matrices import Block, Metric, shape_of
-from exdbsql.schema.base.preemption import give_way
+from exdbsql.schema.threads.preemption import give_way
 
 _BLOCK_BYTES: Final = 8 << 20
 """A search can pause or be cancelled after each block."""

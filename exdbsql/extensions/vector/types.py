@@ -21,8 +21,8 @@ from exdbsql.extensions.vector.values import (
     reals,
 )
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.registry import ArrowForm, BinaryForm, LengthModifier, Modifiers, TypeDefinition
 from exdbsql.schema.types.value_size import (
     slots_size,

@@ -26,8 +26,8 @@ from exdbsql.common.pages import unpack_columns, unpack_page
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.mvcc.dots.version_vectors import covers, is_resolution, node_of
 from exdbsql.integrations.dask.segments import Segments
-from exdbsql.schema.base.dot_set import Dot, DotSet
-from exdbsql.schema.base.knowledge import Knowledge
+from exdbsql.schema.distribution.dot_set import Dot, DotSet
+from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.types import codec
 

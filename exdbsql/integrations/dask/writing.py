@@ -16,8 +16,8 @@ from exdbsql.dbapi.arrow import from_array
 from exdbsql.engine.replication.pieces import slices
 from exdbsql.integrations.dask.segments import Segments, find_segments
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.identifiers import quote_name, quote_names
 from exdbsql.schema.errors import DataError, InterfaceError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name, quote_names
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 from exdbsql.schema.types.type_names import parse_type
 from exdbsql.schema.values.adaptation import adapt_all

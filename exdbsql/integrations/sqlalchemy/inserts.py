@@ -7,8 +7,8 @@ from typing import Any, Final
 from sqlalchemy import types
 from sqlalchemy.dialects.postgresql.base import PGCompiler
 
-from exdbsql.schema.base.statements import first_word
-from exdbsql.schema.base.tokens import TokenKind, scan
+from exdbsql.schema.lexer.statements import first_word
+from exdbsql.schema.lexer.tokens import TokenKind, scan
 
 _CONVERTED_BY_ASSIGNMENT: Final = (types.Integer, types.Date, types.Time, types.DateTime)
 

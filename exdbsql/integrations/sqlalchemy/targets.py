@@ -7,7 +7,7 @@ from urllib.parse import quote, urlencode
 
 from sqlalchemy import URL, exc
 
-from exdbsql.schema.base.local_paths import local_path
+from exdbsql.schema.files.local_paths import local_path
 
 
 def url_arguments(url: URL) -> dict[str, Any]:

@@ -13,9 +13,9 @@ from exdbsql.engine.txn.sequences import exhausted
 from exdbsql.replication.ranges.grants import SEQUENCE_RANGES
 from exdbsql.replication.ranges.own_ranges import OwnRanges
 from exdbsql.replication.ranges.range_file import RangeFile
-from exdbsql.schema.base.locks import new_lock
-from exdbsql.schema.base.supervisor import Task
 from exdbsql.schema.errors import Error
+from exdbsql.schema.threads.locks import new_lock
+from exdbsql.schema.threads.supervisor import Task
 
 log = logging.getLogger("exdbsql.cluster")
 

@@ -15,9 +15,9 @@ from exdbsql.replication.ranges.grants import NEW_LEDGER, RANGES, RangeRequest, 
 from exdbsql.replication.ranges.intervals import fitted
 from exdbsql.replication.ranges.sizes import RangedSequence, ranged_sequences
 from exdbsql.replication.ranges.stock import Stock, stock_from_wire
-from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED, Sequence
+from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.types import codec
 
 _LARGEST_BATCH: Final = 16_384

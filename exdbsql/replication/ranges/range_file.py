@@ -10,7 +10,7 @@ from typing import Any, Final
 from zlib import crc32
 
 from exdbsql.engine.log.wal import io_error
-from exdbsql.schema.base.disk_sync import sync_file, sync_folder
+from exdbsql.schema.files.disk_sync import sync_file, sync_folder
 from exdbsql.schema.types import codec
 
 log = logging.getLogger("exdbsql.cluster")

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from exdbsql.engine.txn.sequences import BLOCK, LARGEST_BLOCK
 from exdbsql.replication.ranges.intervals import ends
-from exdbsql.schema.base.caches import text_cache
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import referenced_relations
 from exdbsql.schema.model.table import REPLICATED, Column, Sequence, Table, TableKind

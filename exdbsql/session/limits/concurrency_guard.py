@@ -17,8 +17,8 @@ from exdbsql.common.forking import hint_after_fork
 from exdbsql.common.result import Answer
 from exdbsql.engine.query.codegen.function import with_exact_numerics
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.decimal_context import SessionContext
 from exdbsql.schema.errors import Error, InterfaceError, InternalError, OperationalError
+from exdbsql.schema.threads.decimal_context import SessionContext
 from exdbsql.schema.values import object_names
 from exdbsql.schema.values.date_style import DEFAULT, DateStyle
 from exdbsql.schema.values.date_style import current as current_date_style
@@ -91,7 +91,7 @@ class ConcurrencyGuard:
         return self.running.thread == BUSY and self.reentered_by == get_ident()
 
     def in_callers_context(self, work: Callable[..., Any], *arguments: Any) -> Any:
-        """Call `work` in a copy of the caller's context variables; see :mod:`exdbsql.schema.base.decimal_context`."""
+        """Call `work` in a copy of the caller's context variables (:mod:`exdbsql.schema.threads.decimal_context`)."""
         self._decimal_context.host = getcontext()
         variables = copy_context()
         variables.run(setcontext, self._decimal_context)

@@ -12,9 +12,9 @@ from time import monotonic, thread_time
 from typing import Final
 
 from exdbsql.engine.txn.state import EngineState
-from exdbsql.schema.base.allocator import release_free_memory
-from exdbsql.schema.base.caches import evict_caches
-from exdbsql.schema.base.collector import collect_all
+from exdbsql.schema.memory.allocator import release_free_memory
+from exdbsql.schema.memory.caches import evict_caches
+from exdbsql.schema.memory.collector import collect_all
 from exdbsql.session.limits.process_memory import IS_MEASURABLE, resident_bytes
 
 log = logging.getLogger("exdbsql.service")

@@ -25,12 +25,12 @@ from typing import Final
 from exdbsql.common.cancellation import Cancellation, StatementCancelled, executing
 from exdbsql.engine.mvcc.base.atomic import copy_of
 from exdbsql.engine.mvcc.base.row_sizes import MAKING_ROOM
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.locks import new_lock
-from exdbsql.schema.base.preemption import unpatched
-from exdbsql.schema.base.size_limits import MEMORY_CHECKS
-from exdbsql.schema.base.supervisor import PROCESS, Supervisor
+from exdbsql.schema.memory.size_limits import MEMORY_CHECKS
 from exdbsql.schema.sqlstate import OUT_OF_MEMORY
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.locks import new_lock
+from exdbsql.schema.threads.preemption import unpatched
+from exdbsql.schema.threads.supervisor import PROCESS, Supervisor
 from exdbsql.session.limits.memory_budget import SMALL_BYTES, MemoryBudget
 from exdbsql.session.limits.process_memory import IS_MEASURABLE, page_faults, resident_bytes
 

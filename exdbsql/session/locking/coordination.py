@@ -26,8 +26,8 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.system.update_counts import can_count, is_counted
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base import lock_modes as modes
 from exdbsql.schema.errors import ClusterError, ConflictError, Error, NoQuorumError, OperationalError
+from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.locking.lock_owner import POLL_S
 from exdbsql.session.locking.locks import SessionLocks

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Final, Protocol
 from exdbsql.cluster.locks.table import WAITING, LockInfo, LockRequest, LockTable, Owner, Space, describe
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.threads.request_queue import Call
-from exdbsql.schema.base.lock_modes import COMMIT_REPLACE, RELATIONS, STRONG
-from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.isolation.lock_modes import COMMIT_REPLACE, RELATIONS, STRONG
+from exdbsql.schema.threads.locks import new_lock
 from exdbsql.session.locking.recent_claims import RecentClaims
 
 if TYPE_CHECKING:

@@ -26,8 +26,8 @@ from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.database import Database as Engine
 from exdbsql.monitoring.statistics import DatabaseCounters
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, EXPLICIT, IMPLICIT, PROBE, TableLocks
 from exdbsql.schema.errors import ClusterError, Error, OperationalError
+from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, EXPLICIT, IMPLICIT, PROBE, TableLocks
 from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.locking.lock_manager import LockManager, Locks

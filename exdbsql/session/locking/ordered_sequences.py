@@ -18,10 +18,10 @@ from exdbsql.cluster.locks.table import Space
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.sequences import Position, exhausted
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ClusterError, Error, ProgrammingError
 from exdbsql.schema.model.table import REPLICATED, Sequence
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.session.locking.lock_owner import LockOwner
 from exdbsql.session.owner import SessionOwner
 

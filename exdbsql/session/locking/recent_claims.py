@@ -11,8 +11,8 @@ from typing import Final
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.threads.locks import new_lock
 
 MOST_ROWS: Final = 50_000
 

@@ -31,10 +31,10 @@ from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.row_locker import NEW_KEY, Need, Space, is_written_by_others
 from exdbsql.engine.txn.row_locks import changed_rows
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base import lock_modes as modes
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.lock_modes import CLAIM, KEY_SHARE, SHARED
+from exdbsql.schema.isolation import lock_modes as modes
+from exdbsql.schema.isolation.lock_modes import CLAIM, KEY_SHARE, SHARED
 from exdbsql.schema.model.table import REPLICATED, TableKind
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.session.locking.lock_manager import LockManager
 from exdbsql.session.locking.lock_owner import LockOwner, lock_timeout
 

@@ -12,9 +12,9 @@ from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.preemption import give_way, preempted
-from exdbsql.schema.base.recursion import in_new_segment
 from exdbsql.schema.errors import ConflictError, OperationalError
+from exdbsql.schema.threads.preemption import give_way, preempted
+from exdbsql.schema.threads.recursion import in_new_segment
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values import date_style
 from exdbsql.session.routines.context import RoutineSession

@@ -36,9 +36,6 @@ from exdbsql.engine.txn.routine_host import (
 )
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED
-from exdbsql.schema.base.notices import Notice
-from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.ddl.parser import is_ddl
 from exdbsql.schema.errors import (
     ClusterError,
@@ -48,9 +45,12 @@ from exdbsql.schema.errors import (
     OperationalError,
     ProgrammingError,
 )
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
+from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.model.access import language_key
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.notices import Notice
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.record import Shape
 from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard, as_error

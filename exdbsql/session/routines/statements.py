@@ -15,10 +15,10 @@ from exdbsql.engine.query.prepare import Bound
 from exdbsql.engine.query.prepared import record_shape
 from exdbsql.engine.txn.routine_host import Columns, Variable, Variables
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED
-from exdbsql.schema.base.lock_modes import TableLocks
-from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
+from exdbsql.schema.isolation.lock_modes import TableLocks
+from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.session.routines.call_stack import CallStack

@@ -38,8 +38,8 @@ from exdbsql.engine.query.prepared import ResultColumn, record_shape
 from exdbsql.engine.txn.routine_host import Columns, Variable
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.errors import NotSupportedError, OperationalError
+from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.model.access import denied
 from exdbsql.schema.model.ddl_statements import CreateDatabase, DropDatabase
 from exdbsql.schema.model.routines import Routine

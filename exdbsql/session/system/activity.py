@@ -9,9 +9,9 @@ from typing import Final
 from exdbsql.common.interface import FAILED, OPEN
 from exdbsql.monitoring.query_text import HIDDEN, normalize, without_secrets
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.preemption import blocking, give_way
 from exdbsql.schema.errors import DataError, Error, OperationalError
 from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.threads.preemption import blocking, give_way
 from exdbsql.session.session import Session, SessionRegistry
 from exdbsql.session.system.client_views import ClientViews
 from exdbsql.session.system.lock_status import blocking_pids, lock_status, lock_type, transaction_id

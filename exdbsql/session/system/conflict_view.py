@@ -7,8 +7,8 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.conflict_log import ResolvedConflict
 from exdbsql.engine.query.library.json_values import embedded, node_of
-from exdbsql.schema.base.stored_names import schema_of, split_name
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.lexer.stored_names import schema_of, split_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.row_security import may_see_reported_rows
 from exdbsql.schema.types.column_decoding import EPOCH_UTC

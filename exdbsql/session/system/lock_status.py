@@ -7,7 +7,7 @@ from typing import Final
 
 from exdbsql.cluster.locks.overlap import ALL
 from exdbsql.cluster.locks.table import LockInfo, LockRequest, Space
-from exdbsql.schema.base import lock_modes as modes
+from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.session.session import Session, SessionRegistry
 
 _ROW_MODES: Final = {modes.KEY_SHARE: "AccessShareLock", modes.SHARED: "ShareLock", modes.PROBE: "ShareLock"}

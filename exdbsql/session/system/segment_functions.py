@@ -18,13 +18,13 @@ from exdbsql.engine.replication.pieces import slices
 from exdbsql.engine.replication.shipments import form_of
 from exdbsql.engine.txn.constraints import key_text
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.preemption import blocking
+from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.model.expressions import check_expression
 from exdbsql.schema.model.row_security import require_unrestricted
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.threads.preemption import blocking
 from exdbsql.schema.types import codec
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.session import Session

@@ -9,7 +9,7 @@ from exdbsql.commands.configuration.setting_definitions import OF_TRANSACTION, f
 from exdbsql.commands.configuration.setting_types import number_text
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.engine.query.functions.preset_settings import SETTINGS as PRESET
-from exdbsql.schema.base.preemption import blocking
+from exdbsql.schema.threads.preemption import blocking
 from exdbsql.schema.values.date_style import DateStyle
 from exdbsql.session.system.activity import Activity
 from exdbsql.session.transactions.transaction_block import TransactionBlock

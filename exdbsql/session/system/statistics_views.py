@@ -13,8 +13,8 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.status import database_status, may_read_statements
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.stored_names import split_name, without_prefixes
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.lexer.stored_names import split_name, without_prefixes
 from exdbsql.session.session import Session, SessionRegistry
 from exdbsql.session.system.conflict_view import conflict_rows
 

@@ -18,8 +18,8 @@ from exdbsql.engine.txn.system.transaction_ids import lost_id, write_outcome
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.engine.txn.triggers.deferred import fire_deferred
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED, REPEATABLE_READ
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, REPEATABLE_READ
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.system_tables import COUNTED_TABLES, LARGE_OBJECTS
 from exdbsql.schema.model.table import REPLICATED

@@ -25,8 +25,8 @@ from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.definition_use import uses_definitions
 from exdbsql.common.notifications import Sent
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.errors import Error
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.model.table import TableKind
 from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.transactions.transaction_block import TransactionBlock

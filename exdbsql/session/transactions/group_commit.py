@@ -10,7 +10,7 @@ from functools import partial
 from exdbsql.cluster.threads import fibers
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.engine.durability.storage import Storage
-from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.threads.locks import new_lock
 
 
 class GroupCommit:

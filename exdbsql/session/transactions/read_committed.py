@@ -38,8 +38,8 @@ from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.deferral import Deferral
 from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.session.transactions.attempts import retry
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 

@@ -5,8 +5,8 @@ from contextlib import suppress
 from exdbsql.cluster.features import SYSTEM_ROWS
 from exdbsql.engine.txn.system.transaction_ids import Assignment, IdSnapshot, TransactionIds, current_ids
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.errors import ClusterError
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.session.owner import SessionOwner
 
 

@@ -10,8 +10,8 @@ from collections.abc import Iterable
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.shared_snapshots import ExportedSnapshot, export_snapshot, import_snapshot
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED, SERIALIZABLE
 from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, SERIALIZABLE
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 

@@ -10,9 +10,9 @@ from typing import Any
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.engine.partitions.tree import Leaf
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED
-from exdbsql.schema.base.lock_modes import ROW_EXCLUSIVE_LOCK
 from exdbsql.schema.errors import ConflictError, IntegrityError
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
+from exdbsql.schema.isolation.lock_modes import ROW_EXCLUSIVE_LOCK
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.session.locking.locks import NO_LOCKS
 from exdbsql.session.transactions.read_committed import is_current

@@ -19,10 +19,10 @@ from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.transaction import Savepoint, StartTimes, Transaction, initial_savepoint, with_deferral_of
 from exdbsql.replication.early_data import EarlyData
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.isolation_levels import SERIALIZABLE
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import OperationalError, ProgrammingError
+from exdbsql.schema.isolation.isolation_levels import SERIALIZABLE
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.locking.locks import NO_LOCKS, Mark
 from exdbsql.session.transactions.temporary_tables import TemporaryTables

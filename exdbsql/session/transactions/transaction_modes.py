@@ -9,7 +9,7 @@ from typing import Final
 from exdbsql.commands.configuration.setting_definitions import check_mode
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.syntax.control import Modes
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 
 UNSPECIFIED: Final = Modes()
 

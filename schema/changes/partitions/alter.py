@@ -1,26 +1,23 @@
 """Applies ALTER TABLE to a table and to the partitions below it."""
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
 
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.recursion import recursive
-from exdbsql.schema.base.stored_names import sibling_name
 from exdbsql.schema.changes.action_order import in_steps
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.changes.partitions.alter_rules import check_named, check_on_partition, check_on_partitioned
 from exdbsql.schema.changes.partitions.attachment import attach, detach
 from exdbsql.schema.changes.partitions.copies import copy_new_members, follow_rename
 from exdbsql.schema.changes.partitions.steps import Steps
+from exdbsql.schema.lexer.stored_names import sibling_name
 from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model.ddl_actions import AlterAction
 from exdbsql.schema.model.ddl_statements import AlterTable
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_members import row_triggers
 from exdbsql.schema.model.partition_tree import copy_of, original_of, parent_of
 from exdbsql.schema.model.table import Table
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.threads.recursion import recursive
 
 
 def alter_tree(steps: Steps, statement: AlterTable) -> None:
@@ -70,7 +67,7 @@ def _alter(steps: Steps, statement: AlterTable, name: str, group: Sequence[Alter
 
 
 def _inherited(
-    dictionary: "Dictionary", old: Table, new: Table, partition: Table, action: AlterAction
+    dictionary: Dictionary, old: Table, new: Table, partition: Table, action: AlterAction
 ) -> Iterator[AlterAction]:
     """The actions on a partition for one that has turned its parent from `old` into `new`."""
     match action:

@@ -1,17 +1,13 @@
 """Refuses the actions of ALTER TABLE that would make a partition differ from its parent."""
 
-from typing import TYPE_CHECKING
-
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.stored_names import sibling_name
 from exdbsql.schema.changes.partitions.keys import require_outside_key
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import sibling_name
 from exdbsql.schema.model import ddl_actions as actions
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_tree import original_of, partitions_of
 from exdbsql.schema.model.table import Check, ForeignKey, Table, UniqueKey
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 
 def check_named(table: Table, name: str) -> Check | None:
@@ -47,7 +43,7 @@ def check_on_partition(parent: Table, table: Table, action: actions.AlterAction)
             )
 
 
-def check_on_partitioned(dictionary: "Dictionary", table: Table, action: actions.AlterAction, *, only: bool) -> None:
+def check_on_partitioned(dictionary: Dictionary, table: Table, action: actions.AlterAction, *, only: bool) -> None:
     """Check an action that a partitioned table gets from the statement or from its own parent."""
     match action:
         case actions.DropColumn(name):

@@ -1,26 +1,22 @@
 """Applies CREATE TABLE ... PARTITION OF, ATTACH PARTITION and DETACH PARTITION. The engine validates the rows."""
 
-from typing import TYPE_CHECKING
-
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.changes.partitions.bounds import stored_bound
 from exdbsql.schema.changes.partitions.copies import copy_member, copy_trigger, members_of
 from exdbsql.schema.changes.partitions.steps import Steps
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.ddl_actions import AddConstraint, DetachPartition
 from exdbsql.schema.model.ddl_statements import CreatePartition, CreateTable, DropTrigger
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_members import row_triggers
 from exdbsql.schema.model.partition_tree import ancestors_of, default_partition, subtree_of
 from exdbsql.schema.model.partitions import Bound, PartitionOf
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.model.table_rules import with_constraint_names
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 
 def create_partition(steps: Steps, statement: CreatePartition) -> None:
@@ -82,7 +78,7 @@ def detach(steps: Steps, parent: Table, action: DetachPartition) -> None:
             steps.run(DropTrigger(trigger, one.name))
 
 
-def _check_views(dictionary: "Dictionary", detached: Table) -> None:
+def _check_views(dictionary: Dictionary, detached: Table) -> None:
     """A view is stored as text, so it can no longer pass these rows as those of their former parent."""
     for view in (view for one in subtree_of(dictionary, detached) for view in dictionary.views_reading(one.name)):
         try:
@@ -93,13 +89,13 @@ def _check_views(dictionary: "Dictionary", detached: Table) -> None:
             raise NotSupportedError(message, detail=error.message, hint=hint) from error
 
 
-def _ordinary_table(dictionary: "Dictionary", name: str) -> Table:
+def _ordinary_table(dictionary: Dictionary, name: str) -> Table:
     if name in dictionary.relation_names() and (name not in dictionary.tables or dictionary.tables[name].query):
         raise ProgrammingError(f'"{name}" is not a table', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
     return dictionary.table(name)
 
 
-def _check_attachable(dictionary: "Dictionary", parent: Table, table: Table) -> None:
+def _check_attachable(dictionary: Dictionary, parent: Table, table: Table) -> None:
     if table.partition_of is not None:
         raise ProgrammingError(f'"{table.name}" is already a partition', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
     if table in (parent, *ancestors_of(dictionary, parent)):

@@ -3,11 +3,11 @@
 from collections.abc import Callable, Sequence
 from functools import lru_cache
 from itertools import pairwise
-from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import literal_value
 from exdbsql.schema.model.partition_printer import values_sql
 from exdbsql.schema.model.partition_tree import partitions_of
@@ -17,9 +17,6 @@ from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.types.key_encoding import encode_key
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.date_style import ISO_LITERALS
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 
 def with_values(bound: Bound, convert: Callable[[str, int], str | None]) -> Bound:
@@ -62,7 +59,7 @@ def check_form(parent: Table, bound: Bound) -> None:
             raise ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH)
 
 
-def stored_bound(dictionary: "Dictionary", parent: Table, name: str, written: Bound) -> Bound:
+def stored_bound(dictionary: Dictionary, parent: Table, name: str, written: Bound) -> Bound:
     """The stored form of the bound of the new partition `name`. Raises 42P17 if it is empty or overlaps another."""
     check_form(parent, written)
     types = resolver().partition_key_types(dictionary, parent)

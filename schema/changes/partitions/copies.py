@@ -3,30 +3,28 @@
 An equivalent index or foreign key that a partition already has becomes the copy.
 """
 
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TypeAlias
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.recursion import recursive
-from exdbsql.schema.base.stored_names import bare_name, sibling_name
 from exdbsql.schema.changes.partitions.steps import Steps
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.stored_names import bare_name, sibling_name
 from exdbsql.schema.model.access import SUPERUSER, schema_key
 from exdbsql.schema.model.ddl_actions import AddConstraint
 from exdbsql.schema.model.ddl_statements import AttachIndex, CreateIndex, CreateTrigger
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_members import table_of_index
 from exdbsql.schema.model.partition_tree import copy_of, is_valid_index, original_of
 from exdbsql.schema.model.partitions import Copy, CopyKind
 from exdbsql.schema.model.table import ForeignKey, IndexColumn, IndexDef, UniqueKey
 from exdbsql.schema.model.triggers import Trigger
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.threads.recursion import recursive
 
 Member: TypeAlias = UniqueKey | IndexDef | ForeignKey
 
 
-def members_of(dictionary: "Dictionary", name: str) -> dict[tuple[CopyKind, str], Member]:
+def members_of(dictionary: Dictionary, name: str) -> dict[tuple[CopyKind, str], Member]:
     """The keys, indexes and foreign keys of a table, by kind and stored name."""
     table = dictionary.tables[name]
     members: list[Member] = [*table.unique_keys, *dictionary.indexes_of(name), *table.foreign_keys]
@@ -37,7 +35,7 @@ def _kind_of(member: Member) -> CopyKind:
     return "foreign key" if isinstance(member, ForeignKey) else "index"
 
 
-def copy_new_members(steps: Steps, before: "Dictionary", name: str, role: str) -> list[Member]:
+def copy_new_members(steps: Steps, before: Dictionary, name: str, role: str) -> list[Member]:
     """Give all partitions of a table the members that it has gained since `before`, and return these."""
     known = members_of(before, name)
     added = [one for key, one in members_of(steps.dictionary, name).items() if key not in known]
@@ -89,7 +87,7 @@ def _record(steps: Steps, name: str, copy: Member, original: Member) -> None:
     steps.place(name, place._replace(copies=tuple(sorted((*place.copies, added)))))
 
 
-def follow_rename(steps: Steps, before: "Dictionary", name: str, kind: CopyKind, old: str, new: str) -> None:
+def follow_rename(steps: Steps, before: Dictionary, name: str, kind: CopyKind, old: str, new: str) -> None:
     """Update the records of a renamed member, in its own table and in the partitions of that table."""
     renamed = {(kind, bare_name(old)): bare_name(new)}
     if (place := before.tables[name].partition_of) is not None:

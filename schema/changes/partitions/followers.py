@@ -1,9 +1,5 @@
 """Checks and updates the tables of partition trees after any statement, including those that reach them by CASCADE."""
 
-from typing import TYPE_CHECKING
-
-from exdbsql.schema.base.copies import replace
-from exdbsql.schema.base.stored_names import sibling_name
 from exdbsql.schema.changes.partitions.bounds import with_values
 from exdbsql.schema.changes.partitions.copies import members_of
 from exdbsql.schema.changes.partitions.keys import check_enforceable, check_key_columns
@@ -11,17 +7,17 @@ from exdbsql.schema.changes.partitions.referenced_keys import check_referenced_k
 from exdbsql.schema.changes.relabelling import relabelled
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.lexer.stored_names import sibling_name
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.ddl_statements import AlterType, DdlStatement, RenameLabel
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_changes import PARTITIONED
 from exdbsql.schema.model.partition_tree import partitions_of
 from exdbsql.schema.model.table import Table
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 
-def with_consistent_trees(before: "Dictionary", made: "Dictionary", statement: DdlStatement) -> "Dictionary":
+def with_consistent_trees(before: Dictionary, made: Dictionary, statement: DdlStatement) -> Dictionary:
     """`made` without the records of dropped copies, and with the current enum labels in its bounds."""
     if not statement.is_step:
         check_referenced_keys(before, made, statement)
@@ -44,7 +40,7 @@ def with_consistent_trees(before: "Dictionary", made: "Dictionary", statement: D
     return replace(made, tables=made.tables.updated(tables)) if tables else made
 
 
-def _with_new_label(before: "Dictionary", made: "Dictionary", name: str, action: RenameLabel) -> dict[str, Table]:
+def _with_new_label(before: Dictionary, made: Dictionary, name: str, action: RenameLabel) -> dict[str, Table]:
     parent = made.tables[name]
     old, new = (resolver().partition_key_types(one, one.tables[name]) for one in (before, made))
     if old == new:

@@ -1,15 +1,11 @@
 """The rules of partition keys, and of the indexes and constraints of a partitioned table."""
 
-from typing import TYPE_CHECKING
-
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_members import key_columns
 from exdbsql.schema.model.partitions import KeyPart
 from exdbsql.schema.model.table import Table
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 
 def check_key_columns(table: Table) -> None:
@@ -33,7 +29,7 @@ def require_outside_key(table: Table, column: str, verb: str) -> None:
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION)
 
 
-def check_enforceable(dictionary: "Dictionary", table: Table) -> None:
+def check_enforceable(dictionary: Dictionary, table: Table) -> None:
     """Each leaf checks only its own rows, so rows that could conflict must belong to the same leaf."""
     for part in table.partition_key.parts if table.partition_key else ():
         for key in table.unique_keys:

@@ -1,9 +1,6 @@
 """Turns a statement on a partition tree into steps on single tables."""
 
-from typing import TYPE_CHECKING
-
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
 from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.changes.partitions.alter import alter_tree
 from exdbsql.schema.changes.partitions.attachment import create_partition
@@ -14,14 +11,13 @@ from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_actions import DropConstraint
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_members import index_subtree_of, row_triggers, table_of_index
 from exdbsql.schema.model.partition_tree import original_of, subtree_of
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 
-def steps_of(dictionary: "Dictionary", statement: ddl.DdlStatement) -> Steps:
+def steps_of(dictionary: Dictionary, statement: ddl.DdlStatement) -> Steps:
     """Apply a statement that names a table or an index of a partition tree."""
     authorize_ddl(dictionary, statement)
     steps = Steps(dictionary)

@@ -1,21 +1,18 @@
 """Keeps foreign keys from relying on a unique key that was created with ONLY, and that some leaves still lack."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.ddl_statements import DdlStatement, DropIndex
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_members import table_of_index
 from exdbsql.schema.model.partition_tree import is_valid_index, original_of
 from exdbsql.schema.model.table import Table
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
-
-def check_referenced_keys(before: "Dictionary", made: "Dictionary", statement: DdlStatement) -> None:
+def check_referenced_keys(before: Dictionary, made: Dictionary, statement: DdlStatement) -> None:
     """Check the result of a whole statement. Between its steps, a key may lack copies."""
     losers = [table_of_index(before, name) for name in statement.names] if isinstance(statement, DropIndex) else []
     for old, new in changed_tables(before, made):
@@ -38,7 +35,7 @@ def check_referenced_keys(before: "Dictionary", made: "Dictionary", statement: D
                 )
 
 
-def _lacks_key(dictionary: "Dictionary", table: Table | None, columns: Sequence[str]) -> bool:
+def _lacks_key(dictionary: Dictionary, table: Table | None, columns: Sequence[str]) -> bool:
     if table is None or table.partition_key is None:
         return False
     keys = {key.name: key.columns for key in table.certain_keys}

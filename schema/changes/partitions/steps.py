@@ -1,23 +1,19 @@
 """`Steps`, the record of the single-table statements that make up DDL on a partition tree."""
 
-from typing import TYPE_CHECKING
-
-from exdbsql.schema.base.copies import replace
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_actions import AlterAction
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement, NoEffect
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_tree import partitions_of
 from exdbsql.schema.model.partitions import PartitionOf
 from exdbsql.schema.model.table import Table
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.structures.copies import replace
 
 
 class Steps:
     """Applies steps to `dictionary`. `taken` has each step that changed it, with its result. All share one version."""
 
-    def __init__(self, dictionary: "Dictionary") -> None:
+    def __init__(self, dictionary: Dictionary) -> None:
         self.dictionary = dictionary
         self.taken: list[tuple[DdlStatement, Dictionary]] = []
         self._version = dictionary.version + 1
@@ -45,7 +41,7 @@ class Steps:
             tables = self.dictionary.tables.set(name, replace(table, partition_of=place))
             self.record(self.dictionary.changed(tables=tables))
 
-    def record(self, made: "Dictionary", step: DdlStatement | None = None) -> None:
+    def record(self, made: Dictionary, step: DdlStatement | None = None) -> None:
         """Continue with `made`. A change that converts no rows needs no statement."""
         if made is not self.dictionary:
             self.dictionary = replace(made.indexed(), version=self._version)

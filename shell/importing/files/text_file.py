@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Final
 
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.encodings import BYTE_ORDER_MARK, marked_encoding, python_encoding
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, marked_encoding, python_encoding
 
 BLOCK_SIZE: Final = 1 << 17
 _SAMPLE_SIZE: Final = 1 << 16

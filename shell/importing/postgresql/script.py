@@ -10,10 +10,10 @@ from dataclasses import replace
 from itertools import islice, takewhile
 from typing import IO, Final
 
-from exdbsql.schema.base.encodings import python_encoding
-from exdbsql.schema.base.statements import first_keywords, split_statements
-from exdbsql.schema.base.tokens import Token, TokenKind, scan
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.files.encodings import python_encoding
+from exdbsql.schema.lexer.statements import first_keywords, split_statements
+from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
 from exdbsql.shell.commands.scripts import inputs
 from exdbsql.shell.execution.script_lines import Lines, ScriptEncodingError
 from exdbsql.shell.importing.copy_text import encode_lines

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
-from exdbsql.schema.base.identifiers import RESERVED_WORDS
+from exdbsql.schema.lexer.identifiers import RESERVED_WORDS
 from exdbsql.shell.importing.steps import Name, Omission
 
 MAX_NAME_BYTES: Final = 63

@@ -11,7 +11,7 @@ from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.exchange.participant import TIMEOUT_CHECKS
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.transport.wire import Frame
-from exdbsql.schema.base.shipment import Phase
+from exdbsql.schema.distribution.shipment import Phase
 from exdbsql.schema.errors import (
     ClusterError,
     CommitOutcomeUnknownError,

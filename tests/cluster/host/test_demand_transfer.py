@@ -7,7 +7,7 @@ import pytest
 
 from exdbsql.cluster.host.demand_transfer import REST_S, WINDOW_S, Demand
 from exdbsql.cluster.locks.table import BUSY, GRANTED, LockRequest
-from exdbsql.schema.base.lock_modes import UPDATED
+from exdbsql.schema.isolation.lock_modes import UPDATED
 from waiting import DEADLINE_S, eventually
 
 from ..host_clusters import cluster

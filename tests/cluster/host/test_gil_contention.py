@@ -9,7 +9,7 @@ import pytest
 from exdbsql.cluster.host import leader_transfer
 from exdbsql.cluster.host.leader_transfer import FRESH_S, REST_S, SAMPLES, WINDOWS, GilContention, has_long_work
 from exdbsql.cluster.locks.table import LockRequest
-from exdbsql.schema.base.lock_modes import RELATIONS, SHARE_UPDATE_EXCLUSIVE_LOCK
+from exdbsql.schema.isolation.lock_modes import RELATIONS, SHARE_UPDATE_EXCLUSIVE_LOCK
 from waiting import eventually
 
 from ..host_clusters import cluster

@@ -8,7 +8,7 @@ from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.sequences import Drawn
 from exdbsql.cluster.locks.server import LockServer
 from exdbsql.cluster.locks.table import LockRequest
-from exdbsql.schema.base.lock_modes import FOR_UPDATE, KEY_SHARE
+from exdbsql.schema.isolation.lock_modes import FOR_UPDATE, KEY_SHARE
 
 PARENTS, CHILDREN = ("row", 1), ("row", 2)
 

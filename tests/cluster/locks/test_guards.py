@@ -6,7 +6,7 @@ import pytest
 
 from exdbsql.cluster.locks.overlap import ALL
 from exdbsql.cluster.locks.table import GUARD_S, MAX_KEY_GUARDS, LockRequest, LockTable, is_guarded
-from exdbsql.schema.base.lock_modes import COMMIT, EXCLUSIVE, PRIORITY, SHARED
+from exdbsql.schema.isolation.lock_modes import COMMIT, EXCLUSIVE, PRIORITY, SHARED
 from exdbsql.schema.types import codec
 
 ROWS = ("row", 1)

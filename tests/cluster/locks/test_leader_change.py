@@ -10,7 +10,7 @@ from exdbsql.cluster.locks.server import LockServer
 from exdbsql.cluster.locks.table import GRANTED, LockRequest
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.replica.lock_epochs import NO_EPOCH
-from exdbsql.schema.base.lock_modes import EXCLUSIVE_LOCK, FOR_UPDATE, RELATIONS
+from exdbsql.schema.isolation.lock_modes import EXCLUSIVE_LOCK, FOR_UPDATE, RELATIONS
 
 
 @pytest.mark.parametrize(

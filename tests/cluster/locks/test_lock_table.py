@@ -6,7 +6,7 @@ import pytest
 
 from exdbsql.cluster.locks.overlap import ALL
 from exdbsql.cluster.locks.table import BUSY, DEADLOCK, GRANTED, WAITING, LockRequest, LockTable
-from exdbsql.schema.base.lock_modes import (
+from exdbsql.schema.isolation.lock_modes import (
     AWAIT_WRITERS,
     COMMIT,
     CONFLICTS,

@@ -3,7 +3,7 @@
 import pytest
 
 from exdbsql.cluster.locks.table import BUSY, GRANTED, WAITING, LockRequest, LockTable
-from exdbsql.schema.base.lock_modes import FOR_UPDATE, KEYWORDS, RELATIONS, REPLACED, ROW_STRENGTHS, UPDATED
+from exdbsql.schema.isolation.lock_modes import FOR_UPDATE, KEYWORDS, RELATIONS, REPLACED, ROW_STRENGTHS, UPDATED
 
 ROWS = ("row", 1)
 

@@ -7,7 +7,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.compat.rules import LEVEL_1_RULES
-from exdbsql.schema.base.overrides import overriding
+from exdbsql.schema.versioning.overrides import overriding
 
 MOMENTS = """
 CREATE TABLE t AS SELECT start + step * interval '30 minutes' - early AS at

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 import exdbsql
-from exdbsql.schema.base.identifiers import RESERVED_WORDS
-from exdbsql.schema.base.tokens import TokenKind, scan
+from exdbsql.schema.lexer.identifiers import RESERVED_WORDS
+from exdbsql.schema.lexer.tokens import TokenKind, scan
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.syntax.tree import walk

@@ -13,7 +13,7 @@ from exdbsql.cluster.exchange import tasks
 from exdbsql.engine.placement import settings
 from exdbsql.engine.replication import pieces
 from exdbsql.replication.detachment import KeptTables
-from exdbsql.schema.base.shipment import RowFilter
+from exdbsql.schema.distribution.shipment import RowFilter
 from tests.exchange_network import Network
 
 TABLE = "CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, up int)"

@@ -21,10 +21,10 @@ from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import read
 from exdbsql.engine.mvcc.dots.version_vectors import merged
 from exdbsql.engine.replication.resolution import KEEP_SOURCE, KEEP_TARGET
-from exdbsql.schema.base.steps import run_steps
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.threads.steps import run_steps
 from tests.row_writes import writing
 
 DDL = "create distributed table x (id integer primary key, v integer);"

@@ -26,8 +26,8 @@ from exdbsql.engine.replication import installation, pieces
 from exdbsql.engine.replication.key_ranges import KeyRanges
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.large.spilling import spill_table
-from exdbsql.schema.base.shipment import Phase
-from exdbsql.schema.base.steps import run_steps
+from exdbsql.schema.distribution.shipment import Phase
+from exdbsql.schema.threads.steps import run_steps
 
 TABLE = "CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, code int UNIQUE, up int REFERENCES t, body text)"
 

@@ -7,8 +7,8 @@ import pytest
 import exdbsql
 from exdbsql.commands.exchange_tables import ExchangeTables
 from exdbsql.engine.replication import clearances, pieces
-from exdbsql.schema.base import knowledge
-from exdbsql.schema.base.steps import run_steps
+from exdbsql.schema.distribution import knowledge
+from exdbsql.schema.threads.steps import run_steps
 from tests.exchange_network import Network
 
 GRACE = 3

@@ -9,8 +9,8 @@ import pytest
 import exdbsql
 from exdbsql.engine.placement import settings
 from exdbsql.engine.replication import pieces
-from exdbsql.schema.base.shipment import Phase
-from exdbsql.schema.base.steps import run_steps
+from exdbsql.schema.distribution.shipment import Phase
+from exdbsql.schema.threads.steps import run_steps
 
 SCHEMA = """
 CREATE DISTRIBUTED TABLE parent (id int PRIMARY KEY, code int UNIQUE, kind int);

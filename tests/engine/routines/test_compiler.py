@@ -10,7 +10,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.routines import inputs, plpgsql
-from exdbsql.schema.base.tokens import scan
+from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.plpgsql.parser import MAX_DEPTH, MAX_LOOPS
 from tests.engine.routines.test_scripts import SCRIPTS
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 import exdbsql
-from exdbsql.schema.base.statements import split_statements
+from exdbsql.schema.lexer.statements import split_statements
 
 SCRIPTS = sorted(Path(__file__).with_name("scripts").glob("*.sql"))
 

@@ -17,7 +17,6 @@ from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet
-from exdbsql.schema.base.isolation_levels import SERIALIZABLE
 from exdbsql.schema.errors import (
     ConflictError,
     DataError,
@@ -29,6 +28,7 @@ from exdbsql.schema.errors import (
     ProgrammingError,
     ProtocolError,
 )
+from exdbsql.schema.isolation.isolation_levels import SERIALIZABLE
 from logged_ddl import apply_ddl
 from tests.row_writes import writing
 

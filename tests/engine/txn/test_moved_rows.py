@@ -9,7 +9,7 @@ from exdbsql.engine.txn.moved_rows import moved_keys
 from exdbsql.engine.txn.row_locks import changed_rows, follow_moves
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.replication.early_data import put_together
-from exdbsql.schema.base.lock_modes import UPDATED
+from exdbsql.schema.isolation.lock_modes import UPDATED
 from exdbsql.schema.types import codec
 
 

@@ -11,8 +11,8 @@ from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.serialized_read_set import MAX_GUARDED, serialize_reads
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import WriteSet
-from exdbsql.schema.base.isolation_levels import SERIALIZABLE
 from exdbsql.schema.errors import ConflictError, IntegrityError, NotSupportedError
+from exdbsql.schema.isolation.isolation_levels import SERIALIZABLE
 from tests.row_writes import writing
 
 DDL = """

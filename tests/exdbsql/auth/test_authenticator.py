@@ -17,7 +17,7 @@ from exdbsql.auth.authenticator import (
 from exdbsql.auth.limits import MAX_KEYS, PendingConnections, RateLimit
 from exdbsql.auth.peer import Peer
 from exdbsql.auth.scram import ClientExchange
-from exdbsql.schema.base.passwords import make_verifier
+from exdbsql.schema.credentials.passwords import make_verifier
 from exdbsql.schema.errors import OperationalError
 
 LOCAL, REMOTE, OTHER = (Peer.of((host, 1)) for host in ("127.0.0.1", "192.0.2.1", "192.0.2.2"))

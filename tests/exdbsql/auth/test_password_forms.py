@@ -14,7 +14,7 @@ from exdbsql.auth.peer import Peer
 from exdbsql.auth.scram import ClientExchange
 from exdbsql.daemon.authentication import auth_policy
 from exdbsql.daemon.config import check_config
-from exdbsql.schema.base.passwords import Verifier, derive_keys, parse_verifier
+from exdbsql.schema.credentials.passwords import Verifier, derive_keys, parse_verifier
 from exdbsql.schema.errors import OperationalError, ProtocolError
 
 TWO_FORMS = [

@@ -11,7 +11,7 @@ import released
 import exdbsql
 from exdbsql.daemon.authentication import auth_policy
 from exdbsql.daemon.config import check_config
-from exdbsql.schema.base.passwords import make_verifier
+from exdbsql.schema.credentials.passwords import make_verifier
 from exdbsql.schema.errors import InterfaceError, OperationalError
 from exdbsql.shell.app import ShellOptions, run_shell
 from exdbsql.shell.connection.targets import link_to

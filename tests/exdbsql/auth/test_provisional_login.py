@@ -8,7 +8,7 @@ import pytest
 import exdbsql
 from exdbsql.auth.authenticator import AuthPolicy
 from exdbsql.common.address import Address
-from exdbsql.schema.base.passwords import make_verifier
+from exdbsql.schema.credentials.passwords import make_verifier
 from exdbsql.server.service import SqlService
 
 from ..real_nodes import nodes

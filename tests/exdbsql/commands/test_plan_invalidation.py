@@ -10,7 +10,7 @@ import pytest
 import exdbsql
 from exdbsql.engine.query import compilation
 from exdbsql.engine.query.catalog.readers import CatalogReader
-from exdbsql.schema.base.stored_names import temporary_name
+from exdbsql.schema.lexer.stored_names import temporary_name
 
 SCHEMA = """
 CREATE ROLE ann; CREATE SCHEMA first; GRANT ALL ON SCHEMA first TO ann;

@@ -9,8 +9,8 @@ import pytest
 
 import exdbsql
 from exdbsql.api import load_dictionary
-from exdbsql.schema.base.statements import split_statements
 from exdbsql.schema.ddl.files import canonical
+from exdbsql.schema.lexer.statements import split_statements
 from exdbsql.schema.model.dictionary import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.dump_script import DumpScript
 

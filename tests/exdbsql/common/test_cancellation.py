@@ -9,7 +9,7 @@ from greenlet import getcurrent, greenlet
 import exdbsql
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.query.runtime.ordering import sorted_in_runs
-from exdbsql.schema.base.preemption import STRIDE, give_way, preempted, yielding
+from exdbsql.schema.threads.preemption import STRIDE, give_way, preempted, yielding
 from exdbsql.schema.values.interval import Interval
 
 pytestmark = pytest.mark.threads

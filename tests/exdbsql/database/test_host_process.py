@@ -11,7 +11,7 @@ import pytest
 
 import exdbsql
 from exdbsql.cluster.threads.switch_interval import SwitchInterval
-from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.threads.locks import new_lock
 
 
 def run_python(source, *arguments):

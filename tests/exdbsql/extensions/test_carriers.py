@@ -13,7 +13,7 @@ from typed_samples import NAMES, SAMPLES, create, create_extensions, definitions
 import exdbsql
 import forked
 from exdbsql.common.binary_values import binary_codec
-from exdbsql.schema.base.manifests import manifests
+from exdbsql.schema.extensions.manifests import manifests
 from exdbsql.schema.types import codec
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType, type_of_value

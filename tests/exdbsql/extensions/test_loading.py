@@ -11,7 +11,7 @@ from exdbsql.engine.query.binder.functions.calls import FORMS, is_built_in_funct
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES
 from exdbsql.engine.query.functions.registry import REGISTRY, first_oid
 from exdbsql.engine.query.functions.signatures import takes_extension_type
-from exdbsql.schema.base.manifests import manifests
+from exdbsql.schema.extensions.manifests import manifests
 from exdbsql.schema.types.registry import TYPES
 
 PLAIN = [

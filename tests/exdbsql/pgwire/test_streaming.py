@@ -11,7 +11,7 @@ from exdbsql.commands.copy import writing
 from exdbsql.commands.result_rows import ResultRows
 from exdbsql.engine.query import compilation
 from exdbsql.scheduling import scheduler
-from exdbsql.schema.base.preemption import is_scheduled
+from exdbsql.schema.threads.preemption import is_scheduled
 from exdbsql.session import streams
 from waiting import eventually
 

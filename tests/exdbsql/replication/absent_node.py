@@ -1,6 +1,6 @@
 """A cluster in which one node can miss entries."""
 
-from exdbsql.schema.base.steps import run_steps
+from exdbsql.schema.threads.steps import run_steps
 
 from .random_migrations import run
 

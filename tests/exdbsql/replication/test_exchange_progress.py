@@ -8,7 +8,7 @@ import pytest
 
 from exdbsql.common.address import Address
 from exdbsql.engine.replication.distributed import Exchange
-from exdbsql.schema.base.steps import BLOCKED
+from exdbsql.schema.threads.steps import BLOCKED
 from exdbsql.server.service import SqlService
 from exdbsql.shell.connection.targets import link_to
 from exdbsql.shell.execution import progress

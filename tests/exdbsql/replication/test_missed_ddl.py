@@ -5,7 +5,7 @@ import random
 import pytest
 
 import exdbsql as exdb
-from exdbsql.schema.base.steps import run_steps
+from exdbsql.schema.threads.steps import run_steps
 
 from .. import real_nodes
 from .absent_node import Cluster, ship

@@ -14,8 +14,8 @@ from exdbsql.engine.builds import builder
 from exdbsql.engine.ddl import altered_rows, rehearsal
 from exdbsql.engine.mvcc.builds.build import Build
 from exdbsql.replication import peer_builds, rehearsals
-from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.errors import Error
+from exdbsql.schema.threads.preemption import give_way
 from exdbsql.server.service import SqlService
 from exdbsql.shell.connection.targets import link_to
 from exdbsql.shell.execution import progress

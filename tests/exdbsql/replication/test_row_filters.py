@@ -11,7 +11,7 @@ import exdbsql
 from exdbsql.common.address import Address
 from exdbsql.database.exchange_schedule import ExchangeSchedule
 from exdbsql.replication.exchange_store import ClusterExchangeStore
-from exdbsql.schema.base.steps import BLOCKED
+from exdbsql.schema.threads.steps import BLOCKED
 from exdbsql.server.service import SqlService
 from waiting import DEADLINE_S
 

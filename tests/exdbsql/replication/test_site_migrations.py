@@ -8,7 +8,7 @@ import pytest
 import exdbsql as exdb
 from exdbsql.commands.copy.copy_in import CopyIn
 from exdbsql.engine.mvcc.disk.row_cache import cache_of
-from exdbsql.schema.base.steps import run_steps
+from exdbsql.schema.threads.steps import run_steps
 
 from .absent_node import Cluster, ship
 from .random_migrations import run

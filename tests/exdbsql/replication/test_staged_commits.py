@@ -19,9 +19,9 @@ from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.replication import replicator, stage_sender, staged_rows
 from exdbsql.replication.state_machine import transaction_command
-from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
+from exdbsql.schema.threads.preemption import give_way
 from waiting import DEADLINE_S, eventually
 
 from ..real_nodes import nodes

@@ -8,8 +8,8 @@ from exdbsql.cluster.state_machine import Origin
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
 from exdbsql.replication.state_machine import transaction_command
-from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.model.dictionary import Dictionary
 from tests.row_writes import writing
 

@@ -15,7 +15,7 @@ from exdbsql.common.address import Address
 from exdbsql.scheduling import loop_budget
 from exdbsql.scheduling.executors import Executor
 from exdbsql.scheduling.loop_budget import PROBATION_RUNS
-from exdbsql.schema.base.preemption import is_scheduled, preempted
+from exdbsql.schema.threads.preemption import is_scheduled, preempted
 from exdbsql.server.request_handler import RequestHandler
 from exdbsql.server.service import SqlService
 from waiting import eventually

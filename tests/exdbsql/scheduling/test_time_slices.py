@@ -11,7 +11,7 @@ import exdbsql
 from exdbsql.common.cancellation import BUSY, Cancellation
 from exdbsql.scheduling import time_slices
 from exdbsql.scheduling.time_slices import PATIENCE_S, Task, choose
-from exdbsql.schema.base.preemption import preempted
+from exdbsql.schema.threads.preemption import preempted
 from exdbsql.server.service import RESERVED_CONNECTIONS
 from waiting import DEADLINE_S, eventually
 

@@ -3,8 +3,8 @@
 import pytest
 
 from exdbsql.common.cancellation import StatementCancelled
-from exdbsql.schema.base.stored_names import stored_name
 from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema.lexer.stored_names import stored_name
 
 
 @pytest.fixture

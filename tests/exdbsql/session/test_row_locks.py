@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import exdbsql
-from exdbsql.schema.base.lock_modes import EXCLUSIVE
+from exdbsql.schema.isolation.lock_modes import EXCLUSIVE
 from waiting import DEADLINE_S, eventually
 
 SETTINGS = ("SET row_locks = wait", "SET default_transaction_isolation = 'read committed'")

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from exdbsql.schema.base.tokens import tokenize
+from exdbsql.schema.lexer.tokens import tokenize
 from exdbsql.schema.model.canonical import called_name, canonical_text
 from exdbsql.schema.model.expressions import check_expression, referenced_columns, with_renamed_column
 

@@ -6,9 +6,9 @@ from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
 from exdbsql.api import load_dictionary
-from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.model.ddl_statements import CreateIndex, CreateTable
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import check_expression, default_expression

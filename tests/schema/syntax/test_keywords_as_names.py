@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 import exdbsql
-from exdbsql.schema.base.identifiers import RESERVED_WORDS, quote_name
+from exdbsql.schema.lexer.identifiers import RESERVED_WORDS, quote_name
 from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.syntax.tree import same
 

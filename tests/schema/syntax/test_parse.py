@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 import exdbsql
-from exdbsql.schema.base.tokens import TokenKind, tokenize
+from exdbsql.schema.lexer.tokens import TokenKind, tokenize
 from exdbsql.schema.syntax.outline import MisplacedClause, arrange
 from exdbsql.schema.syntax.parse import parse_expression, parse_statement
 from exdbsql.schema.syntax.tree import same

@@ -6,7 +6,7 @@ from typing import NamedTuple
 import pytest
 
 from exdbsql.cluster.locks.table import BUSY, GRANTED, LockRequest, LockTable
-from exdbsql.schema.base.lock_modes import EXCLUSION, EXCLUSIVE
+from exdbsql.schema.isolation.lock_modes import EXCLUSION, EXCLUSIVE
 from exdbsql.schema.values import spans
 from exdbsql.schema.values.spans import Comparison, ConflictSet
 

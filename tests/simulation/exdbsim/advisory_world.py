@@ -11,7 +11,7 @@ from exdbsim.checks import Violation
 from exdbsim.lock_world import LockWorld, SimulatedHost
 from exdbsim.world import TIMING
 from exdbsql.cluster.locks.table import GRANTED, LockRequest
-from exdbsql.schema.base.lock_modes import ADVISORY, EXCLUSIVE_LOCK
+from exdbsql.schema.isolation.lock_modes import ADVISORY, EXCLUSIVE_LOCK
 
 ELECTION_MS = 300
 STALE_MS = 3 * ELECTION_MS

@@ -5,7 +5,7 @@ from exdbsql.engine.mvcc.dots.version_vectors import covers
 from exdbsql.engine.replication import row_merge, shipments
 from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.row_merge import RowMerge
-from exdbsql.schema.base.knowledge import Knowledge
+from exdbsql.schema.distribution.knowledge import Knowledge
 
 _passed_on = Knowledge.passed_on
 

@@ -33,12 +33,12 @@ from exdbsql.engine.log.wal import log as engine_log
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
-from exdbsql.schema.base.dot_set import Dot
-from exdbsql.schema.base.shipment import TableShipment
-from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.shipment import TableShipment
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.threads.steps import Steps
 
 IN_MEMORY = Path("/dev/shm")
 SMALL_LOG = 6000

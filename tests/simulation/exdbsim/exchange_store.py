@@ -10,9 +10,9 @@ from exdbsim.dot_ledger import DotLedger, Place
 from exdbsql.engine.database import Database
 from exdbsql.engine.txn.write_set import key_from_wire
 from exdbsql.replication.exchange_store import ClusterExchangeStore
-from exdbsql.schema.base.dot_set import Dot
-from exdbsql.schema.base.shipment import TableShipment
-from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.shipment import TableShipment
+from exdbsql.schema.threads.steps import Steps
 
 Finished = Callable[[str, bool], None]
 """Is told what became of a prepared operation."""

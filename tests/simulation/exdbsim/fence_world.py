@@ -19,8 +19,8 @@ from exdbsql.cluster.features import LOCK_EPOCHS
 from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.locks.table import LockRequest
 from exdbsql.cluster.replica.lock_epochs import NO_EPOCH
-from exdbsql.schema.base import lock_modes as modes
-from exdbsql.schema.base.lock_modes import RELATIONS
+from exdbsql.schema.isolation import lock_modes as modes
+from exdbsql.schema.isolation.lock_modes import RELATIONS
 
 OUTAGES_MS = 12_000
 NEVER_STALE = 10**9

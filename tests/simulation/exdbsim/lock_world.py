@@ -22,7 +22,7 @@ from exdbsql.cluster.locks.overlap import ALL
 from exdbsql.cluster.locks.table import DEADLOCK, GRANTED, LockRequest
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.schema.base.lock_modes import EXCLUSIVE, EXCLUSIVE_LOCK, SHARED, UPDATED
+from exdbsql.schema.isolation.lock_modes import EXCLUSIVE, EXCLUSIVE_LOCK, SHARED, UPDATED
 
 SPACE = ("row", 1)
 KEYS = (10, 11, 12)

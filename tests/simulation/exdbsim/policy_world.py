@@ -26,8 +26,8 @@ from exdbsql.engine.mvcc.tables import commit_dots
 from exdbsql.engine.replication import pieces, resolution
 from exdbsql.engine.replication.prepared_exchange import Incoming
 from exdbsql.engine.replication.resolution import Resolver
-from exdbsql.schema.base import hybrid_clock
-from exdbsql.schema.base.steps import run_steps
+from exdbsql.schema.distribution import hybrid_clock
+from exdbsql.schema.threads.steps import run_steps
 
 NODES, KEYS = 4, 4
 POLICIES = ("newest", "greatest(n)", "error")

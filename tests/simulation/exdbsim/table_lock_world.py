@@ -14,8 +14,8 @@ from exdbsim.checks import Violation
 from exdbsim.lock_world import KEYS, SESSIONS, TRANSACTIONS, LockWorld, Session, SimulatedHost
 from exdbsql.cluster.locks.table import GRANTED, LockRequest
 from exdbsql.cluster.locks.weak import WeakHolder
-from exdbsql.schema.base import lock_modes as modes
-from exdbsql.schema.base.lock_modes import CONFLICTS, RELATIONS
+from exdbsql.schema.isolation import lock_modes as modes
+from exdbsql.schema.isolation.lock_modes import CONFLICTS, RELATIONS
 
 TABLES = (1, 2)
 WEAK = (modes.ACCESS_SHARE_LOCK, modes.ROW_SHARE_LOCK, modes.ROW_EXCLUSIVE_LOCK)

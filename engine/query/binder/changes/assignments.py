@@ -20,7 +20,7 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Source
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.model.table import Column as TableColumn
 from exdbsql.schema.model.table import Identity, Table
 from exdbsql.schema.syntax import nodes as syntax

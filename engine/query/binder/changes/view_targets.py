@@ -24,12 +24,12 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source, Visible, alias_of, joined_source, renamed, schemas_of
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 from exdbsql.schema.values.session_zone import in_utc
+from exdbsql.schema.versioning.overrides import bind_stored
 
 VERBS: Final = {"INSERT": "insert into", "UPDATE": "update", "DELETE": "delete from"}
 

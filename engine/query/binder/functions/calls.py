@@ -25,10 +25,10 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.other_dialects import standard_call
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.manifests import install_hint, listing
-from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.extensions.manifests import install_hint, listing
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import SYSTEM_SCHEMAS, TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.sql_json import SQL_JSON_NAMES, is_sql_json
 from exdbsql.schema.types.registry import TYPES

@@ -13,7 +13,7 @@ from exdbsql.engine.query.ir.plan import Plan, ProjectSet, rewrite, used_rels, w
 from exdbsql.engine.query.ir.volatility import differs_per_row
 from exdbsql.engine.query.library.record_values import as_records
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType, record_of
 from exdbsql.schema.values.record import Shape

@@ -16,11 +16,11 @@ from exdbsql.engine.query.library.record_values import record_fields
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.column_names import column_name
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, JSON, JSONB, TEXT, SqlType, record_of
 from exdbsql.schema.values.record import Shape
+from exdbsql.schema.versioning.overrides import overridable
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.queries.from_clause import FromBinder

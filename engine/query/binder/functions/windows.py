@@ -29,9 +29,8 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.alternatives import unify_alternatives
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.lexer.identifiers import did_you_mean
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import (
     BIGINT,
@@ -45,6 +44,7 @@ from exdbsql.schema.types.sql_types import (
     TIMESTAMP,
     SqlType,
 )
+from exdbsql.schema.versioning.overrides import overridable
 
 _RANKS: Final = {
     "row_number": BIGINT,

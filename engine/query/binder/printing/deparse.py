@@ -21,8 +21,8 @@ from exdbsql.engine.query.functions.relative_dates import is_relative
 from exdbsql.engine.query.functions.signatures import is_extension_type
 from exdbsql.engine.query.semantics import extension_operators
 from exdbsql.engine.query.semantics.other_dialects import standard_call
-from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.errors import DatabaseError, NotSupportedError
+from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax

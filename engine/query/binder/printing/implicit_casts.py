@@ -11,7 +11,7 @@ from exdbsql.engine.query.functions.conversions import common_type
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import resolve
 from exdbsql.engine.query.semantics import extension_operators
-from exdbsql.schema.base.manifests import extensions
+from exdbsql.schema.extensions.manifests import extensions
 from exdbsql.schema.types.sql_types import (
     BPCHAR,
     CIDR,

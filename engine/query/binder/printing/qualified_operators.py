@@ -12,7 +12,7 @@ from exdbsql.engine.query.binder.printing import implicit_casts
 from exdbsql.engine.query.catalog.member_names import function_schema, operator_sql
 from exdbsql.engine.query.semantics import extension_operators
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.schema.base.tokens import tokenize
+from exdbsql.schema.lexer.tokens import tokenize
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax import operators

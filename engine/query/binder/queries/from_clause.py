@@ -27,9 +27,9 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.engine.query.semantics.scope import Scope, Source, alias_of, renamed, schemas_of, table_source
-from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.table import View
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.threads.recursion import recursive
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.queries.query import QueryBinder

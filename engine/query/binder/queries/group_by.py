@@ -19,9 +19,9 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.grouping_sets import Places, SetsOfKeys, is_grouping_set
 from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import TEXT
+from exdbsql.schema.versioning.overrides import overridable
 
 
 class GroupKeys:

@@ -19,7 +19,7 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.grouping_sets import with_nulls
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import leftmost
 from exdbsql.schema.types.sql_types import INTEGER

@@ -27,7 +27,7 @@ from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT
 

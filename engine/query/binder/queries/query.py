@@ -26,12 +26,12 @@ from exdbsql.engine.query.semantics.labels import selects_label
 from exdbsql.engine.query.semantics.outputs import convert_outputs, settle
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.overrides import bind_stored
-from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_query
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import TEXT
 from exdbsql.schema.values.session_zone import in_utc
+from exdbsql.schema.versioning.overrides import bind_stored
 
 
 class QueryBinder:

@@ -10,13 +10,13 @@ from exdbsql.engine.query.binder.row_types import type_of_view
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
-from exdbsql.schema.base.overrides import bind_stored
-from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_query
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.composite_types import Composite
+from exdbsql.schema.versioning.overrides import bind_stored
 
 EVENTS: Final = frozenset({"INSERT", "UPDATE", "DELETE"})
 NO_COLUMNS: Final = "Views that have no updatable columns are not automatically updatable."

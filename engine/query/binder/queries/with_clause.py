@@ -30,10 +30,10 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import convert_outputs, settle
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax import tree
+from exdbsql.schema.versioning.overrides import overridable
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.queries.query import QueryBinder

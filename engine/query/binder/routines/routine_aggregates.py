@@ -19,8 +19,8 @@ from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.errors import DatabaseError
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.routines import Argument, Routine
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_expression

@@ -21,8 +21,8 @@ from exdbsql.engine.query.semantics.polymorphism import Polymorphism, polymorphi
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.errors import DatabaseError, NotSupportedError
+from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.model.access import Requirement, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import Routine

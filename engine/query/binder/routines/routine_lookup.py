@@ -15,9 +15,9 @@ from exdbsql.engine.query.semantics import overloads
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.overloads import ANY, Candidate
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.manifests import Manifest
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import DatabaseError
+from exdbsql.schema.extensions.manifests import Manifest
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.routines import Argument, Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax

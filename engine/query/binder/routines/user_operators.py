@@ -14,9 +14,9 @@ from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics import operators, overloads
 from exdbsql.engine.query.semantics.overloads import Candidate
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.manifests import Manifest, listing
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.extensions.manifests import Manifest, listing
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.access import Requirement, schema_key
 from exdbsql.schema.model.routine_lookup import support_functions
 from exdbsql.schema.model.routines import Routine

@@ -15,7 +15,6 @@ from exdbsql.engine.query.ir.expressions import Const, Expr
 from exdbsql.engine.query.semantics import operators, other_dialects
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.overrides import active_overrides, overridable
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.domain_types import base_and_domain
@@ -23,6 +22,7 @@ from exdbsql.schema.types.pseudo_types import VOID
 from exdbsql.schema.types.sql_types import BPCHAR, INTERVAL, RECORD, SqlType, array_of
 from exdbsql.schema.types.type_names import is_built_in, parse_declared_type
 from exdbsql.schema.values.array import Array
+from exdbsql.schema.versioning.overrides import active_overrides, overridable
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder

@@ -14,9 +14,9 @@ from exdbsql.engine.query.semantics.alternatives import unify_alternatives
 from exdbsql.engine.query.semantics.context import OPERAND
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BPCHAR, INTERVAL, TEXT, SqlType
+from exdbsql.schema.versioning.overrides import overridable
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder

@@ -57,12 +57,11 @@ from exdbsql.engine.query.semantics.outputs import comparable_with_query
 from exdbsql.engine.query.semantics.partition_rows import as_common_rows
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.manifests import listing
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.errors import DatabaseError
+from exdbsql.schema.extensions.manifests import listing
+from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import (
     BOOLEAN,
@@ -71,6 +70,7 @@ from exdbsql.schema.types.sql_types import (
     TEXT,
     SqlType,
 )
+from exdbsql.schema.versioning.overrides import overridable
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.functions.set_returning import Columns, SetCalls

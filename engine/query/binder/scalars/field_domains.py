@@ -11,13 +11,13 @@ from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import IntegrityError
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import ELEMENT_CHECK, FIELD_CHECK, as_table
 from exdbsql.schema.model.table import Check, Table, TableKind
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.nested_types import has_field_domains, user_types

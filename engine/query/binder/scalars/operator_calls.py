@@ -12,8 +12,8 @@ from exdbsql.engine.query.functions.signatures import is_extension_type, resolve
 from exdbsql.engine.query.ir.expressions import Accumulator, Call, Const, Expr, Fold
 from exdbsql.engine.query.semantics import extension_operators, operators
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.schema.base.manifests import listing
-from exdbsql.schema.base.tokens import CODE_POINT_COMPARISONS
+from exdbsql.schema.extensions.manifests import listing
+from exdbsql.schema.lexer.tokens import CODE_POINT_COMPARISONS
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, CIDR, DOUBLE, INET, INTEGER, JSONB, NUMERIC, TEXT
 

@@ -35,9 +35,9 @@ from exdbsql.engine.query.semantics.single_evaluation import (
     must_be_repeated,
 )
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
+from exdbsql.schema.versioning.overrides import overridable
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder

@@ -15,7 +15,6 @@ from exdbsql.engine.query.library.jsonb_reading import jsonb_path
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.alternatives import unify_alternatives
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.startup import in_startup_schema
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.catalog_types import is_vector
 from exdbsql.schema.types.sql_types import (
@@ -29,6 +28,7 @@ from exdbsql.schema.types.sql_types import (
     SqlType,
     array_of,
 )
+from exdbsql.schema.versioning.startup import in_startup_schema
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder

@@ -15,11 +15,11 @@ from exdbsql.engine.query.semantics import extension_operators, operators
 from exdbsql.engine.query.semantics.collation_derivation import stored_collation, with_collation
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.sql_types import BOOLEAN, BYTEA, INET, TEXT, array_of
+from exdbsql.schema.versioning.overrides import overridable
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder

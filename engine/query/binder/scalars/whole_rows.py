@@ -25,9 +25,9 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source
-from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import walk
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 
 if TYPE_CHECKING:

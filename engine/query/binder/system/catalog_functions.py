@@ -23,12 +23,12 @@ from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
+from exdbsql.schema.lexer.stored_names import SYSTEM_SCHEMAS
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.sql_types import OID, REGCLASS, TEXT, SqlType
+from exdbsql.schema.versioning.overrides import overridable
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder

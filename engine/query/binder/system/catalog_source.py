@@ -16,13 +16,12 @@ from exdbsql.engine.query.ir.plan import output_columns
 from exdbsql.engine.query.semantics.collation_keys import result_collations
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, table_source
-from exdbsql.schema.base.overrides import bind_stored
-from exdbsql.schema.base.statements import split_statements
-from exdbsql.schema.base.stored_names import bare_name, split_name
-from exdbsql.schema.base.tokens import tokenize, top_level
 from exdbsql.schema.catalogs.declarations import relations_in
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.statements import split_statements
+from exdbsql.schema.lexer.stored_names import bare_name, split_name
+from exdbsql.schema.lexer.tokens import tokenize, top_level
 from exdbsql.schema.model.access import PUBLIC, SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import Routine
@@ -35,6 +34,7 @@ from exdbsql.schema.syntax.parse import Placeholders, parse_statement
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import is_pseudo
 from exdbsql.schema.types.sql_types import TEXT, SqlType
+from exdbsql.schema.versioning.overrides import bind_stored
 
 _UNBOUND: Final = (DataError, NotSupportedError, ProgrammingError)
 """The errors of a view that no longer binds after an upgrade. The catalogs list it without columns."""

@@ -15,10 +15,10 @@ from exdbsql.engine.query.functions.conversions import NAME_CONVERSION
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.model.search_path import split_identifiers
+from exdbsql.schema.lexer.identifiers import split_identifiers
 from exdbsql.schema.types.sql_types import REGCLASS, TEXT
 from exdbsql.schema.values.object_names import ResolverSource, with_names
+from exdbsql.schema.versioning.overrides import overridable
 
 
 def with_definition_names(context: StatementContext, value: Expr) -> Expr:

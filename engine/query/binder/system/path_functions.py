@@ -10,12 +10,12 @@ from exdbsql.engine.query.ir.expressions import Call, Const
 from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.ir.setting_dependence import IN_SESSION
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA
 from exdbsql.schema.errors import Error
+from exdbsql.schema.lexer.identifiers import quote_name, split_identifiers
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.search_path import Names, split_identifiers
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 from exdbsql.schema.values import object_names
 from exdbsql.schema.values.array import Array

@@ -11,9 +11,10 @@ from exdbsql.schema.catalogs.declarations import (
 )
 from exdbsql.schema.changes.ownership import relation_key
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import split_identifiers
 from exdbsql.schema.model.access import PRIVILEGES, PUBLIC, Access, ObjectKey, language_key
 from exdbsql.schema.model.oids import NAMESPACES
-from exdbsql.schema.model.search_path import Names, split_identifiers
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import NAME
 

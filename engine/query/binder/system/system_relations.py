@@ -13,7 +13,6 @@ from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.catalogs.declarations import (
     SystemRelation,
     find_system_relation,
@@ -25,6 +24,7 @@ from exdbsql.schema.model.row_types import row_type, system_columns, system_tabl
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, OID, SqlType
+from exdbsql.schema.versioning.overrides import overridable
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.queries.from_clause import FromBinder

@@ -13,9 +13,9 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.routine_bodies import SqlArguments, body_statements
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.txn.routine_host import RoutineCall, Variable, Variables
-from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.errors import DatabaseError, NotSupportedError
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.tokens import TokenKind, tokenize
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.plpgsql import nodes

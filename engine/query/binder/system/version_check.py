@@ -7,7 +7,7 @@ from typing import Final
 from exdbsql.engine.query.ir.plan import Plan
 from exdbsql.engine.query.ir.statements import Change
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.syntax import nodes as syntax
 

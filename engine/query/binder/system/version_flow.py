@@ -32,7 +32,7 @@ from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.statements import Change, Insert, as_tuple
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.txn.routine_host import RoutineCall
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, XID, SqlType
 
 _TRANSACTION_FUNCTIONS: Final = re.compile("txid|(?<!advisory_)xact|snapshot")

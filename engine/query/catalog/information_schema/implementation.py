@@ -4,7 +4,7 @@ from typing import Final
 
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.engine.query.functions.preset_settings import SETTINGS
-from exdbsql.schema.base.identifiers import MAX_NAME_BYTES
+from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES
 from exdbsql.schema.model.table_rules import MAX_COLUMNS
 
 _NAME_LENGTHS: Final = {

@@ -15,7 +15,7 @@ from exdbsql.engine.query.catalog.information_schema.descriptors import (
 from exdbsql.engine.query.catalog.information_schema.visibility import ON_COLUMNS, owns, sees
 from exdbsql.engine.query.catalog.relations import is_required
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
-from exdbsql.schema.base.stored_names import is_temporary_name
+from exdbsql.schema.lexer.stored_names import is_temporary_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Column, Sequence

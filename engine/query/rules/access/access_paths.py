@@ -39,7 +39,7 @@ from exdbsql.engine.query.rules.access.index_paths import SOME_ROWS, IndexMatch,
 from exdbsql.engine.query.rules.access.index_searches import searches
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.costing import unit_costs
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 __all__ = [
     "SOME_ROWS",

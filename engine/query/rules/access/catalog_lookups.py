@@ -37,7 +37,7 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.ir.volatility import has_effects
 from exdbsql.engine.query.rules.common import Statistics, map_plans
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import array_of
 
 _PATTERNS: Final = {"regexp_like({0}, {1})": "matching", "like({0}, {1})": "like"}

@@ -21,7 +21,7 @@ from exdbsql.engine.query.rules.access.candidate_indexes import KeyPart
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.costing.estimates import estimate
 from exdbsql.engine.query.runtime.key_intervals import TIME_CASTS
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 
 _SOME_VALUES: Final = 10.0

@@ -16,7 +16,7 @@ from exdbsql.engine.query.rules.access.candidate_indexes import KeyPart
 from exdbsql.engine.query.rules.access.index_conditions import Conditions, Restriction, is_null_value, list_length
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.runtime.patterns import PREFIX_FUNCTIONS
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BIGINT
 
 Alternatives = tuple[tuple[KeyTest, ...], ...]

@@ -22,7 +22,7 @@ from exdbsql.engine.query.rules.access.access_paths import best_path
 from exdbsql.engine.query.rules.access.candidate_indexes import KeyPart, partition_key
 from exdbsql.engine.query.rules.access.index_conditions import Conditions, Restriction, is_null_value
 from exdbsql.engine.query.rules.common import Statistics, map_plans
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 _OPERATORS: Final = ("==", "<", "<=", ">", ">=", "IS", "IS NOT")
 _NO_LEAF: Final = p.Pruning((), ((),))

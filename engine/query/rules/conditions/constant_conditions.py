@@ -43,7 +43,7 @@ from exdbsql.engine.query.ir.expressions import (
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Project, Sort, provided_rels, rewrite, used_rels, walk
 from exdbsql.engine.query.ir.volatility import gives_the_same, locks_rows
 from exdbsql.engine.query.rules.common import Statistics, map_plans
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN
 
 _TRUE: Final = true()

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from exdbsql.engine.query.ir.expressions import Expr, conjuncts
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, ProjectSet, Scan, Window, used_rels
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 
 @recursive

@@ -17,7 +17,7 @@ from exdbsql.engine.query.ir.expressions import (
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, provided_rels, used_rels, walk
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.semantics.scope import table_source
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN
 
 

@@ -31,7 +31,7 @@ from exdbsql.engine.query.ir.volatility import (
     needs_guard,
 )
 from exdbsql.engine.query.rules.common import Statistics, map_plans
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:

@@ -36,7 +36,7 @@ from exdbsql.engine.query.ir.volatility import differs_per_call, may_move
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.conditions.condition_order import barrier_filters, in_order
 from exdbsql.engine.query.rules.conditions.group_conditions import may_fail_by_row, selects_whole_groups
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import SqlType
 
 

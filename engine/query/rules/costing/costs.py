@@ -16,7 +16,7 @@ from exdbsql.engine.query.rules.access import access_paths
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.costing import unit_costs
 from exdbsql.engine.query.rules.costing.estimates import ITERATIONS, estimate, rows_wanted
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 INDEX_PROBE: Final = unit_costs.RANGE
 """The assumed cost of a correlated subquery that is not planned yet."""

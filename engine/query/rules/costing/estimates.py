@@ -22,7 +22,7 @@ from exdbsql.engine.query.rules.access.index_searches import SEARCH_SHARE, is_se
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.costing.function_rows import function_rows
 from exdbsql.engine.query.rules.costing.looked_up_values import with_looked_up_value
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN
 
 Relations: TypeAlias = Mapping[int, Plan]

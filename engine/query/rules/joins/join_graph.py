@@ -20,8 +20,8 @@ from exdbsql.engine.query.ir.volatility import may_move, needs_guard
 from exdbsql.engine.query.rules.conditions.condition_order import order_key
 from exdbsql.engine.query.rules.conditions.equal_columns import with_implied
 from exdbsql.engine.query.rules.conditions.pushdown import push
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.recursion import recursive
 
 
 @lazy_dataclass()

@@ -43,7 +43,7 @@ from exdbsql.engine.query.rules.costing.costs import cost
 from exdbsql.engine.query.rules.costing.estimates import estimate, relations_of, rows_wanted, share_of
 from exdbsql.engine.query.rules.joins.join_graph import JoinGraph, Relation, inputs_in_tree
 from exdbsql.engine.query.rules.joins.join_search import JoinSearch, Tree
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 
 class Ordered(NamedTuple):

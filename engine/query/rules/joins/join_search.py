@@ -23,9 +23,9 @@ from exdbsql.engine.query.rules.costing.costs import Cost, cost
 from exdbsql.engine.query.rules.costing.estimates import estimate, relations_of, share_of
 from exdbsql.engine.query.rules.joins.join_graph import Edge, JoinGraph, Relation
 from exdbsql.engine.query.rules.joins.join_methods import RUNS, JoinMethods
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.base.preemption import give_way, preempted
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.preemption import give_way, preempted
+from exdbsql.schema.threads.recursion import recursive
 
 MOST_WEIGHED: Final = 8
 _MANY_MATCHES: Final = 32

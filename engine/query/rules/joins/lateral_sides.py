@@ -21,7 +21,7 @@ from exdbsql.engine.query.rules.conditions.pushdown import push
 from exdbsql.engine.query.rules.costing.costs import cost
 from exdbsql.engine.query.rules.joins.join_graph import inputs_in_tree
 from exdbsql.engine.query.rules.subqueries.subquery_filters import parameterized
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 LATERAL_CALL: Final = 150.0
 """The cost of starting a lateral side."""

@@ -11,7 +11,7 @@ from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.volatility import has_effects, is_observable
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.costing.estimates import estimate
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 _RIGHT_ROWS_PER_LEFT_ROW: Final = 200
 

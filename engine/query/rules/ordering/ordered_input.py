@@ -27,7 +27,7 @@ from exdbsql.engine.query.rules.joins import join_order
 from exdbsql.engine.query.rules.ordering.ordered_joins import by_index, led_by, with_leading
 from exdbsql.engine.query.rules.ordering.sort_keys import Demand, Equalities, Presorted, keys_over, leading_columns
 from exdbsql.engine.query.rules.ordering.window_order import own_order, rising_rank, usable_width
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 
 class OrderedInput:

@@ -24,7 +24,7 @@ from exdbsql.engine.query.rules.ordering.ordered_scans import (
     ordered_scans,
 )
 from exdbsql.engine.query.rules.ordering.sort_keys import Demand, Presorted
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 
 def by_index(

@@ -13,7 +13,7 @@ from exdbsql.engine.query.ir.plan import Aggregate, Filter, Join, OutputColumn, 
 from exdbsql.engine.query.ir.strictness import rejects_nulls
 from exdbsql.engine.query.ir.volatility import may_move
 from exdbsql.engine.query.rules.common import Statistics, map_plans
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN
 
 

@@ -22,7 +22,7 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.ir.volatility import may_move, rejects_values
 from exdbsql.engine.query.rules.conditions.guarantees import without_conditions, without_conditions_on
 from exdbsql.engine.query.rules.conditions.pushdown import push
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN
 
 _MOST_QUERIES: Final = 8

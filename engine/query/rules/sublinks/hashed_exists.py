@@ -13,7 +13,7 @@ from exdbsql.engine.query.ir.expressions import Exists, Expr, HasMatch, Logical
 from exdbsql.engine.query.ir.plan import Plan, SetOperation, rewrite, used_rels
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.sublinks.correlation import keys_of
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN
 
 

@@ -28,7 +28,7 @@ from exdbsql.engine.query.rules.sublinks.correlation import map_tests
 from exdbsql.engine.query.rules.sublinks.plain_exists import unordered
 from exdbsql.engine.query.rules.sublinks.semi_joins import as_exists
 from exdbsql.engine.query.rules.subqueries.subquery_filters import parameterized
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN
 
 _OUTPUT: Final = -1

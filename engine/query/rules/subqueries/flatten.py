@@ -42,7 +42,7 @@ from exdbsql.engine.query.ir.volatility import called_routines, may_move, needs_
 from exdbsql.engine.query.rules.common import Part, Statistics, map_part
 from exdbsql.engine.query.rules.conditions.guarantees import without_conditions_on
 from exdbsql.engine.query.rules.conditions.null_extension import null_extended
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 MOST_COPIED_NODES: Final = 400
 _MOST_RELATIONS: Final = 32

@@ -53,7 +53,7 @@ from exdbsql.engine.query.rules.conditions.guarantees import guaranteed, map_rel
 from exdbsql.engine.query.rules.conditions.implied_conditions import implied
 from exdbsql.engine.query.rules.conditions.pushdown import push
 from exdbsql.engine.query.rules.subqueries.flatten import MOST_COPIED_NODES
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import SqlType
 
 _MOST_CALLS: Final = 10

@@ -29,7 +29,7 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.ir.volatility import is_volatile, may_move
 from exdbsql.engine.query.rules.common import Statistics, map_plans
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BIGINT
 
 

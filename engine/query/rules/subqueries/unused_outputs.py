@@ -36,7 +36,7 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.ir.statements import as_tuple
 from exdbsql.engine.query.ir.volatility import may_move
 from exdbsql.engine.query.rules.common import Part, map_part
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.threads.recursion import recursive
 
 
 def apply(plan: Part) -> Part:

@@ -13,7 +13,7 @@ from typing import Any, Final
 from exdbsql.engine.query.runtime.relations import full_join
 from exdbsql.engine.query.runtime.spilling.sorting import BY_NUMBER, Sorter, sort
 from exdbsql.engine.query.runtime.spilling.work_area import FEW_ROWS, WorkArea, estimated_bytes
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 
 Pair = tuple[Any, Any]
 

@@ -17,9 +17,9 @@ from zlib import crc32
 
 from exdbsql.engine.query.runtime.spilling.work_area import WorkArea
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import give_way, preempted
-from exdbsql.schema.base.shortages import file_sqlstate
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files.shortages import file_sqlstate
+from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.values.record import Record
 
 _PAGE_BYTES: Final = 2**18

@@ -10,7 +10,7 @@ from exdbsql.engine.query.runtime.ordered_rows import merged
 from exdbsql.engine.query.runtime.ordering import Key, TopRows, first_rows, sorted_rows
 from exdbsql.engine.query.runtime.spilling.row_file import RowFile
 from exdbsql.engine.query.runtime.spilling.work_area import WorkArea
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.threads.preemption import yielding
 
 BY_NUMBER: Final[Sequence[Key]] = ((0, False, False),)
 """The order of rows that begin with an integer."""

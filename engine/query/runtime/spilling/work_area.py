@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.types.value_size import (
     FIXED_BYTES,
     INTEGER_BYTES,

@@ -15,7 +15,7 @@ from exdbsql.engine.placement import settings
 from exdbsql.engine.txn.large import spilling
 from exdbsql.extensions.citext import types as citext
 from exdbsql.extensions.pg_trgm import indexing as trigram_indexing
-from exdbsql.schema.base import outside_data
+from exdbsql.schema.versioning import outside_data
 
 SCHEMA = """
 CREATE EXTENSION pg_trgm; CREATE EXTENSION btree_gist; CREATE EXTENSION hstore;

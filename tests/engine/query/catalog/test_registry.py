@@ -20,10 +20,10 @@ from exdbsql.engine.query.functions.registry import (
 )
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.txn.sequences import SequenceValues
-from exdbsql.schema.base.manifests import manifests
 from exdbsql.schema.catalogs.declarations import (
     system_relations,
 )
+from exdbsql.schema.extensions.manifests import manifests
 from exdbsql.schema.model.domains import FIELD_CHECK
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import INTEGER, TEXT

@@ -6,7 +6,7 @@ from decimal import Decimal
 import pytest
 
 from exdbsql.engine.query.parser.lexical import find_literals, lift_literals
-from exdbsql.schema.base.tokens import scan
+from exdbsql.schema.lexer.tokens import scan
 
 
 def values(text: str) -> list[object]:

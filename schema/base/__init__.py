@@ -1,4 +1,0 @@
-"""SQL tokens, identifiers and low-level support that all layers use.
-
-Within `schema`, it may import `sqlstate`, `errors`.
-"""

@@ -1,0 +1,1 @@
+"""What the engine and the cluster both know of DISTRIBUTED rows."""

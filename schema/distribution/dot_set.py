@@ -1,0 +1,106 @@
+"""Sets of dots, as ranges of counters. A dot is (origin, counter), and names one change of a DISTRIBUTED row."""
+
+from bisect import bisect_left
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import field
+from operator import and_, gt, or_
+from typing import Final, TypeAlias
+
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+
+Dot: TypeAlias = tuple[int, int] | tuple[int, int, int]
+"""Origin and counter. The dot of a row may add its lineage (R10 in docs/consensus.md), which a set ignores."""
+
+Edges: TypeAlias = tuple[int, ...]
+"""Ascending bounds of ranges: (0, 4, 6, 9) stands for the counters 1 to 4 and 7 to 9."""
+
+
+@lazy_dataclass(frozen=True)
+class DotSet:
+    """An immutable set of dots. `edges` has no entry for an origin without dots."""
+
+    edges: Mapping[int, Edges] = field(default_factory=dict)
+
+    @staticmethod
+    def up_to(vector: Mapping[int, int]) -> "DotSet":
+        """Return the dots that a version vector covers."""
+        return DotSet({origin: (0, counter) for origin, counter in vector.items() if counter})
+
+    @staticmethod
+    def of(dots: Iterable[Dot]) -> "DotSet":
+        """Return the set of these dots."""
+        edges: dict[int, set[int]] = {}
+        for origin, counter in {dot[:2] for dot in dots}:  # the common edge of two neighbours cancels out
+            edges.setdefault(origin, set()).symmetric_difference_update((counter - 1, counter))
+        return DotSet({origin: tuple(sorted(found)) for origin, found in edges.items()})
+
+    def __bool__(self) -> bool:
+        return bool(self.edges)
+
+    def __contains__(self, dot: Dot) -> bool:
+        return bisect_left(self.edges.get(dot[0], ()), dot[1]) % 2 == 1
+
+    def __or__(self, other: "DotSet") -> "DotSet":
+        return self._combine(other, or_) if self and other else self or other
+
+    def __and__(self, other: "DotSet") -> "DotSet":
+        return self._combine(other, and_) if self and other else NO_DOTS
+
+    def __sub__(self, other: "DotSet") -> "DotSet":
+        return self._combine(other, gt) if self and other else self
+
+    def __le__(self, other: "DotSet") -> bool:
+        return not self - other
+
+    @property
+    def bound(self) -> dict[int, int]:
+        """The least version vector that covers the set."""
+        return {origin: edges[-1] for origin, edges in self.edges.items()}
+
+    def includes_all(self, dots: Collection[Dot]) -> bool:
+        """Whether each of these dots is in the set."""
+        if not dots:
+            return True
+        (origin, low), (last_origin, high) = min(dots)[:2], max(dots)[:2]
+        edges = self.edges.get(origin, ())
+        if origin == last_origin and bisect_left(edges, low) == bisect_left(edges, high):
+            return (origin, low) in self
+        return all(map(self.__contains__, dots))
+
+    def limited(self, count: int) -> "DotSet":
+        """Return a subset with at most `count` ranges for each origin: the first one and the last ones."""
+        return DotSet({origin: edges[:2] + edges[2:][2 - 2 * count :] for origin, edges in self.edges.items()})
+
+    def widened(self, count: int) -> "DotSet":
+        """Return a superset with at most `count` ranges for each origin. The first ones are joined."""
+        return DotSet({origin: edges[:1] + edges[1:][1 - 2 * count :] for origin, edges in self.edges.items()})
+
+    def _combine(self, other: "DotSet", includes: Callable[[bool, bool], bool]) -> "DotSet":
+        """Visit only the origins in which the sets differ. An old table has thousands of others."""
+        left, right = self.edges, other.edges
+        found = dict(left) if includes(True, True) else {}
+        for origin in _differing(left, right):
+            if edges := _combined(left.get(origin, ()), right.get(origin, ()), includes):
+                found[origin] = edges
+            else:
+                found.pop(origin, None)
+        return DotSet(found)
+
+
+NO_DOTS: Final = DotSet()
+
+
+def _differing(left: Mapping[int, object], right: Mapping[int, object]) -> list[int]:
+    """Return the origins whose entries differ, or that only one side has, in ascending order."""
+    return sorted({origin for origin, _ in left.items() ^ right.items()})
+
+
+def _combined(left: Edges, right: Edges, includes: Callable[[bool, bool], bool]) -> Edges:
+    if not left or not right:
+        return (left or right) if includes(bool(left), bool(right)) else ()
+    result: list[int] = []
+    for edge in sorted({*left, *right}):
+        is_inside = includes(bisect_left(left, edge + 1) % 2 == 1, bisect_left(right, edge + 1) % 2 == 1)
+        if is_inside != (len(result) % 2 == 1):
+            result.append(edge)
+    return tuple(result)

@@ -1,0 +1,130 @@
+"""The values that the engine and the cluster pass to each other in SCATTER and GATHER."""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from enum import IntEnum
+from typing import Any, Final, NamedTuple, Protocol, TypeAlias
+
+from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+
+Change: TypeAlias = tuple[Any, Any, int, int] | tuple[Any, Any, int, int, int]
+"""The key, the row or None for a tombstone, and the fields of the dot."""
+
+Condition: TypeAlias = Callable[[Any], bool]
+"""Whether a row is to be evicted."""
+
+EXCLUDED: Final = False
+"""Takes the place of a changed row that a filter rejects. The receiver may hold an earlier version that passed."""
+
+
+class RowFilter(NamedTuple):
+    """A compiled row filter. It has `matches_key` if it reads only the primary key."""
+
+    matches: Callable[[Any], bool]
+    matches_key: Callable[[Any], bool] | None = None
+
+
+@lazy_dataclass(frozen=True)
+class ChangeColumns(Sequence[Change]):
+    """Changes stored by column, which saves a tuple for each row. `lineages` is empty, or has 0 for none."""
+
+    keys: Sequence[Any]
+    rows: Sequence[Any]
+    origins: Sequence[int]
+    counters: Sequence[int]
+    lineages: Sequence[int] = ()
+
+    def dots(self) -> list[Dot]:
+        """Return the dot of each change."""
+        if not self.lineages:
+            return list(zip(self.origins, self.counters, strict=True))
+        return [dot if dot[2] else dot[:2] for dot in zip(self.origins, self.counters, self.lineages, strict=True)]
+
+    def __len__(self) -> int:
+        return len(self.keys)
+
+    def __iter__(self) -> Iterator[Change]:
+        if self.lineages:
+            return map(self.__getitem__, range(len(self)))
+        return zip(self.keys, self.rows, self.origins, self.counters, strict=True)
+
+    def __getitem__(self, at: Any) -> Any:
+        parts = self.keys[at], self.rows[at], self.origins[at], self.counters[at]
+        if isinstance(at, slice):
+            return ChangeColumns(*parts, self.lineages[at])
+        return (*parts, self.lineages[at]) if self.lineages and self.lineages[at] else parts
+
+
+def columns_of(changes: Sequence[Change]) -> ChangeColumns:
+    """The same changes by column."""
+    if isinstance(changes, ChangeColumns):
+        return changes
+    keys, rows, origins, counters = ([change[at] for change in changes] for at in range(4))
+    lineages = [change[4] if len(change) == 5 else 0 for change in changes]
+    return ChangeColumns(keys, rows, origins, counters, lineages if any(lineages) else ())
+
+
+@lazy_dataclass(frozen=True)
+class TableShipment:
+    """A piece of the changes that a node sends of one table.
+
+    Attributes:
+        vector: the sender's version vector or knowledge. It is valid only for all pieces together.
+        form: equal on two nodes whose rows of the table mean the same.
+        more: whether another piece of this table follows.
+        row_filter: the text of the filter that has selected the changes.
+    """
+
+    table: str
+    vector: Mapping[int, int]
+    changes: Sequence[Change]
+    form: str = ""
+    more: bool = False
+    row_filter: str | None = None
+
+    @property
+    def gain(self) -> Knowledge:
+        """What the receiver of all pieces adds to its knowledge."""
+        return Knowledge.of(self.vector).passed_on(self.row_filter)
+
+
+class Inventory(NamedTuple):
+    """What a node has of one table.
+
+    Attributes:
+        form: as in `TableShipment`, or None if the node has not told it.
+        absent: the node has no row or tombstone that this vector covers.
+    """
+
+    knowledge: Knowledge
+    form: str | None
+    absent: Mapping[int, int]
+
+
+class ScratchMap(Protocol):
+    """A dict, or a map on disk for an exchange that does not fit in memory."""
+
+    def __contains__(self, key: object, /) -> bool: ...
+
+    def get(self, key: Any, default: Any, /) -> Any: ...
+
+    def update(self, items: Iterable[tuple[Any, Any]], /) -> None: ...
+
+
+class Phase(IntEnum):
+    """The phases of an exchange, in order."""
+
+    TRANSFERRING = 0
+    MERGING = 1
+    CHECKING = 2
+    LOGGING = 3
+    APPLYING = 4
+
+
+class Progress(NamedTuple):
+    """The rows done in a phase, and their total, which is 0 if unknown."""
+
+    phase: Phase
+    done: int = 0
+    total: int = 0

@@ -1,0 +1,1 @@
+"""The manifests in which extensions declare what they provide."""

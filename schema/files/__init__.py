@@ -1,0 +1,1 @@
+"""Paths, encodings, and portable reading and syncing of files."""

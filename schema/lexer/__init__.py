@@ -1,0 +1,1 @@
+"""SQL tokens, identifiers and the boundaries of statements."""

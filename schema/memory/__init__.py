@@ -1,0 +1,1 @@
+"""Allocation, garbage collection, and the limits of caches and values."""

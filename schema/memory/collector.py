@@ -1,0 +1,111 @@
+"""Keeps the full garbage collections of a server short. It also pauses collections while the engine is imported.
+
+A full collection stops all threads while it visits the imported modules and every entry of the large indexes. A thread
+of the server therefore runs the full collections, and freezes what has survived a slow one (`gc.freeze`). Later ones
+pass over it. A frozen cycle can become garbage, so one collection visits everything again after several freezes.
+"""
+
+import gc
+from collections.abc import Iterator
+from contextlib import contextmanager
+from time import monotonic, thread_time
+from typing import Final
+
+from exdbsql.schema.threads.supervisor import Task
+
+SLOW_S: Final = 0.03
+FREEZES_PER_THAW: Final = 4
+PAUSE_PER_WORK: Final = 100
+POLL_S: Final = 0.25
+MANY_OBJECTS: Final = 10_000
+
+_NEVER: Final = 2**31 - 1
+
+
+class Collector:
+    """Runs full collections."""
+
+    def __init__(self) -> None:
+        self._threshold = gc.get_threshold()[2]
+        self._collect_at = self._thaw_at = 0.0
+        self._freezes = 0
+
+    def poll(self) -> float:
+        """Collect after as many collections of the middle generation as Python would. Return the next pause."""
+        if gc.get_count()[2] > self._threshold and monotonic() >= self._collect_at:
+            self.collect()
+        return POLL_S
+
+    def collect(self) -> None:
+        """Collect what is not frozen, or everything if that is due."""
+        if self._freezes >= FREEZES_PER_THAW and monotonic() >= self._thaw_at:
+            self.collect_all()
+            return
+        seconds = _timed_collection()
+        self._collect_at = monotonic() + min(seconds, SLOW_S) * PAUSE_PER_WORK
+        if seconds >= SLOW_S:
+            self._freezes += 1
+            gc.freeze()
+
+    def collect_all(self) -> None:
+        """Collect everything, and freeze the survivors."""
+        gc.unfreeze()
+        seconds = _timed_collection()
+        gc.freeze()
+        self._freezes, self._thaw_at = 0, monotonic() + seconds * PAUSE_PER_WORK
+
+
+def _timed_collection() -> float:
+    began = thread_time()
+    gc.collect()
+    return thread_time() - began
+
+
+_running: Final[list[Collector]] = []
+
+
+@contextmanager
+def short_collections() -> Iterator[None]:
+    """Manage the garbage collector of a server process during the block."""
+    young, middle, oldest = gc.get_threshold()
+    collector = Collector()
+    task = Task("collector", collector.poll)
+    task.start(POLL_S)
+    gc.freeze()
+    gc.set_threshold(young, middle, _NEVER)
+    _running.append(collector)
+    try:
+        yield
+    finally:
+        _running.remove(collector)
+        task.stop(0)
+        gc.set_threshold(young, middle, oldest)
+        gc.unfreeze()
+
+
+def collect_all() -> None:
+    """Run a full collection that includes what a server has frozen."""
+    if running := _running[:1]:
+        running[0].collect_all()
+    else:
+        gc.collect()
+
+
+@contextmanager
+def paused_collections() -> Iterator[None]:
+    """Suspend automatic collections while modules are imported. Their objects survive, so collections free little.
+
+    Freezing and unfreezing then moves all young objects, also the program's, to the oldest generation without visiting
+    them. That step is skipped if objects are already frozen, as some always are in Python 3.12.
+    """
+    if not gc.isenabled():  # The program or another thread has disabled them, and decides when they resume.
+        yield
+        return
+    try:
+        gc.disable()
+        yield
+        if gc.get_count()[0] > MANY_OBJECTS and not gc.get_freeze_count():
+            gc.freeze()
+            gc.unfreeze()
+    finally:
+        gc.enable()

@@ -1,0 +1,78 @@
+"""Size checks that run before a large value is built.
+
+A call into C cannot be cancelled and blocks all other threads. A function whose result can be much larger than its
+arguments therefore computes the size first. The fixed limits are PostgreSQL's and are the same on every node. The
+memory limit belongs to the running statement.
+"""
+
+from collections.abc import Callable, Iterable
+from typing import Final
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import DataError
+from exdbsql.schema.threads.preemption import give_way, preempted
+
+MAX_VALUE_BYTES: Final = 2**30 - 1
+MAX_JSONB_BYTES: Final = 2**28 - 1
+MAX_ELEMENTS: Final = 2**27 - 1
+POINTER_BYTES: Final = 8
+OBJECT_BYTES: Final = 56
+"""The approximate size of an empty string, list or dictionary."""
+
+SMALL: Final = 2**16
+"""Values up to this length need no check."""
+
+MEMORY_CHECKS: Final[list[Callable[[int], None]]] = []
+"""One function per database with limits. It raises if the calling thread's statement may not allocate so many bytes."""
+
+
+def check_memory(size: int) -> None:
+    """Fail the running statement if `size` more bytes would exceed its memory limit."""
+    if size > SMALL:
+        for check in MEMORY_CHECKS.copy():
+            check(size)
+
+
+def check_size(size: int, limit: int = MAX_VALUE_BYTES) -> None:
+    """Check that a value of `size` bytes may be built. Raises DataError 54000 above `limit`."""
+    if size > limit:
+        raise DataError(
+            "requested length too large",
+            sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED,
+            detail=f"The value needs at least {size} bytes. The limit is {limit} bytes.",
+        )
+    check_memory(size)
+
+
+def check_elements(count: int, element_bytes: int = 0) -> None:
+    """Check that an array of `count` elements may be built, where each allocates `element_bytes`."""
+    if not 0 <= count <= MAX_ELEMENTS:
+        message = f"array size exceeds the maximum allowed ({MAX_ELEMENTS})"
+        raise DataError(message, sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED)
+    check_memory(count * (POINTER_BYTES + element_bytes))
+
+
+def byte_length(value: str | bytes) -> int:
+    """The length in UTF-8, computed without a copy of a long text."""
+    if isinstance(value, bytes) or value.isascii():
+        return len(value)
+    if len(value) <= SMALL:
+        return len(value.encode("utf-8", "surrogatepass"))
+    return sum(byte_length(value[at : at + SMALL]) for at in range(0, len(value), SMALL))
+
+
+def checked_join(separator: str, parts: Iterable[str]) -> str:
+    """``separator.join(parts)``. Stops reading `parts` once the result is known to be too large."""
+    taken = []
+    gap = byte_length(separator)
+    size = -gap
+    for part in parts:
+        if preempted:
+            give_way()
+        taken.append(part)
+        size += gap + (len(part) if part.isascii() else byte_length(part))
+        if size > MAX_VALUE_BYTES:
+            break
+    if size > SMALL:
+        check_size(size)
+    return separator.join(taken)

@@ -1,0 +1,1 @@
+"""Dataclasses and immutable maps."""

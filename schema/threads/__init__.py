@@ -1,0 +1,1 @@
+"""Threads, with their locks, yield points, stacks and decimal contexts."""

@@ -1,0 +1,49 @@
+"""A server freezes what makes a collection slow, and still frees it later."""
+
+import subprocess
+import sys
+
+SCRIPT = """
+import gc, time, weakref
+from exdbsql.schema.memory import collector
+
+class Cycle:
+    def __init__(self):
+        self.me = self
+
+def frozen_garbage():
+    cycle = Cycle()
+    running.collect()
+    return weakref.ref(cycle)
+
+before = gc.get_threshold()
+collector.SLOW_S, collector.PAUSE_PER_WORK, collector.POLL_S = 0, 0, 3600
+with collector.short_collections():
+    (running,) = collector._running
+    dead = frozen_garbage()
+    gc.collect()
+    assert dead() is not None
+    collector.collect_all()
+    assert dead() is None
+    dead = frozen_garbage()
+    for _ in range(collector.FREEZES_PER_THAW):
+        assert dead() is not None
+        running.collect()
+    assert dead() is None
+
+collector.POLL_S = 0.001
+with collector.short_collections():
+    cycle = Cycle()
+    gc.collect(1)
+    dead = weakref.ref(cycle)
+    del cycle
+    for _ in range(before[2] + 1):
+        gc.collect(1)
+    while dead() is not None:
+        time.sleep(0.001)
+assert gc.get_threshold() == before
+"""
+
+
+def test_old_and_frozen_cycles_are_freed():
+    subprocess.run([sys.executable, "-c", SCRIPT], check=True, timeout=120)
