@@ -122,7 +122,8 @@ class _Preparation:
     def __init__(
         self, database: EngineState, tables: SchemaChange, changes: Mapping[StoredTable, Writes], known: Known
     ) -> None:
-        self._check = partial(check_ahead, database, tables.links, changes, known)
+        reindexed = [one for one, made in tables.indexes.items() if {*made.values()} - {*one.indexes.values()}]
+        self._check = partial(check_ahead, database, tables.links, changes, known._replace(reindexed=reindexed))
         self._database = database
         self._spilled = {store: writes for store, writes in changes.items() if type(writes) is SpilledWrites}
         self._new_indexes, self._attempts = tables.indexes, _MOST_PREPARATIONS

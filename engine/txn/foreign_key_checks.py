@@ -152,7 +152,8 @@ def violation_of(
     for batch in batches_of(checked.get(reference.parent, {})) if reference.parent.count() else ():
         gone = _gone(reference, batch, is_made)
         if gone and type(children) is SpilledWrites and children.is_proven(subject := cascade_of(reference)):
-            gone = {value: deleted for value, deleted in gone.items() if value not in children.cascaded[subject]}
+            cascaded = children.cascaded.get(subject, ())
+            gone = {value: deleted for value, deleted in gone.items() if value not in cascaded}
         found = reference.newest_children(gone) if gone else ()
         left = {
             value

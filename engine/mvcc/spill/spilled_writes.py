@@ -371,7 +371,7 @@ class SpilledWrites(LargeWrites):
 
     def forget_proofs(self) -> None:
         """Stop following other commits, and free the proofs. Their subjects still tell which checks were made."""
-        proofs, self.proofs = self.proofs, dict.fromkeys(self.proofs)
+        proofs, self.proofs, self.cascaded = self.proofs, dict.fromkeys(self.proofs), {}
         for proof in filter(None, list(proofs.values())):
             proof.close()
 

@@ -6,7 +6,7 @@ only the commit reports errors, and a proof changes no outcome (R2). On the orig
 that has failed here, so a failing commit is short too.
 """
 
-from collections.abc import Callable, Generator, Hashable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Container, Generator, Hashable, Iterable, Iterator, Mapping
 from contextlib import closing
 from functools import partial
 from itertools import groupby, islice, repeat
@@ -48,6 +48,7 @@ class Known(NamedTuple):
         snapshot: that of the transaction, on its origin.
         passed_at: the version against which its statements have checked all constraints, or -1.
         reserves: whether its node-local writes will wait for an outcome.
+        reindexed: the committed tables that get an index from its DDL. That has been built up to `version`.
     """
 
     waivers: Waivers
@@ -55,6 +56,7 @@ class Known(NamedTuple):
     snapshot: int | None = None
     passed_at: int = -1
     reserves: bool = False
+    reindexed: Container[StoredTable] = ()
 
 
 class Check(NamedTuple):
@@ -77,14 +79,17 @@ class Check(NamedTuple):
 class Proof:
     """Follows the tables of a check. The constructor and `holds` need the commit lock.
 
-    A table that the commit's DDL replaces was copied at `version`, so its original must not change at all.
+    A table that the commit's DDL replaces or indexes must not change at all after `Known.version`. The check may read
+    the copy or the new index, which lack the later changes.
     """
 
-    def __init__(self, database: "EngineState", check: Check, version: int) -> None:
+    def __init__(self, database: "EngineState", check: Check, known: Known) -> None:
         committed = {table: database.tables_by_id.get(table.definition.id) for table in check.tables}
-        self._originals = [old for table, old in committed.items() if old is not None and old is not table]
+        self._originals = [
+            old for table, old in committed.items() if old is not None and (old is not table or old in known.reindexed)
+        ]
         self._journals = {table: table.new_journal() for table, old in committed.items() if old is table}
-        self._version, self._tolerates, self._is_void = version, check.tolerates, False
+        self._version, self._tolerates, self._is_void = known.version, check.tolerates, False
         self._definitions, self.reserved = self._present_definitions(), check.reserved
 
     def _present_definitions(self) -> list[object]:
@@ -119,7 +124,7 @@ class _Proofs:
     """The proofs of one commit."""
 
     def __init__(self, database: "EngineState", known: Known) -> None:
-        self._database, self._version, self._is_origin = database, known.version, known.snapshot is not None
+        self._database, self._known, self._is_origin = database, known, known.snapshot is not None
         self._proofs: dict[spilled_writes.Proof, SpilledWrites] = {}
 
     def follow(self, writes: SpilledWrites) -> None:
@@ -133,7 +138,7 @@ class _Proofs:
         with lock:
             is_proven = writes.is_proven(check.subject)
             proof = (
-                cast(Proof, writes.proofs[check.subject]) if is_proven else Proof(self._database, check, self._version)
+                cast(Proof, writes.proofs[check.subject]) if is_proven else Proof(self._database, check, self._known)
             )
             self._proofs[proof] = writes
             has_passed = all(table.changed_at <= check.passed_at for table in check.tables) and check.passed_at >= 0
@@ -281,10 +286,13 @@ def _scans_children(reference: Reference) -> bool:
 def _cascades(
     database: "EngineState", links: ForeignKeyGraph, written: Mapping[StoredTable, Writes]
 ) -> Iterator[tuple[Reference, SpilledWrites]]:
-    """Yield the foreign keys by which a few removed parents may have many children, with the writes to these."""
+    """Yield the foreign keys with written parents and spilled children, each with the writes to the children.
+
+    One removed parent can have any number of children, so neither the commit nor a batch of `_Side` should list them.
+    """
     for parent, writes in written.items():
         for one in links.incoming.get(parent, ()):
-            # A check that scans runs without the commit lock, so it cannot ask a proof.
+            # A load of parents is not worth another pass. A `_Side` that scans has no lock, so it cannot ask a proof.
             if type(writes) is SpilledWrites and (not writes.deletions or _scans_children(one)):
                 continue
             # A snapshot shows neither a table of uncommitted DDL, nor the rows that an exchange is installing.

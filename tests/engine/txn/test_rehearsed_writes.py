@@ -258,3 +258,15 @@ def test_the_children_of_a_cascade_are_listed_ahead(sessions, commit, monkeypatc
         commit("DELETE FROM p WHERE id = 2", "" if is_early else insert)
     assert (raised and raised.value.sqlstate) == sqlstate
     assert sqlstate or not listed
+
+
+@pytest.mark.parametrize(("parents", "children"), [("id = 50", 200), ("id > 20", 1)])
+def test_a_new_index_of_the_same_commit_hides_no_child(sessions, commit, monkeypatch, parents, children):
+    con, other = sessions
+    run(con, "CREATE TABLE d (id int PRIMARY KEY, p int REFERENCES p ON DELETE CASCADE)")
+    run(con, f"INSERT INTO d SELECT generate_series(1, {children}), 50")
+    insert = "INSERT INTO d VALUES (0, 50)"
+    after_first_call(monkeypatch, rehearsal, "stage", lambda: run(other, insert))
+    with pytest.raises(exdbsql.Error) as raised:
+        commit(f"CREATE INDEX ON d (p); DELETE FROM p WHERE {parents}")
+    assert raised.value.sqlstate == "40001"
