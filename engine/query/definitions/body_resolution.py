@@ -56,7 +56,11 @@ def resolved_body(bind: BindStatement, body: StoredText, before: Dictionary, cha
         tree = statement
         if body.owner.body_form == "return":  # The text has the only select item, which takes no label.
             tree = next(iter(find_all(tree, syntax.Target))).value
-        found = expansions(context.text, tree, NameLog(joins=log.joins, stars={} if keeps_stars else _stars(tree, log)))
+        found = expansions(
+            context.text,
+            tree,
+            NameLog(joins=log.joins, stars={} if keeps_stars else _stars(tree, log, change.relation)),
+        )
         _protect_names(found, tree, log, change.new_names)
         found |= _numbered_groups(tree, log, change.new_names)
         if change.drops:
@@ -65,9 +69,10 @@ def resolved_body(bind: BindStatement, body: StoredText, before: Dictionary, cha
     return replaced(body.text, edits)
 
 
-def _stars(tree: syntax.Node, log: NameLog) -> dict[syntax.Expression, list[Referent]]:
-    """The stars to expand. That of an argument has no qualifier, and one in a cast row must follow the row's type."""
-    rows = [cast.operand for cast in find_all(tree, syntax.Cast) if isinstance(cast.operand, syntax.Row)]
+def _stars(tree: syntax.Node, log: NameLog, relation: str) -> dict[syntax.Expression, list[Referent]]:
+    """The stars to expand. The fields of an argument cannot be qualified, and a row of the relation's type must grow."""
+    operands = (cast.operand for cast in find_all(tree, syntax.Cast) if cast.type.parts[-1] == relation)
+    rows = [one for one in operands if isinstance(one, syntax.Row)]
     return {
         star: columns
         for star, columns in log.stars.items()

@@ -23,7 +23,7 @@ class PerDictionary(Generic[T]):
         self._latest: tuple[Dictionary, T] | None = dictionary, make(dictionary)
 
     def at(self, dictionary: Dictionary | None) -> T:
-        """The value for a dictionary. Estimates, which have none, get that of any."""
+        """The value for a dictionary. An estimate passes None, and accepts an outdated value."""
         latest = self._latest
         if latest is None or (dictionary is not latest[0] and dictionary is not None):
             wanted = self._planned if dictionary is None else dictionary

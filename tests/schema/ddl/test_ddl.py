@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
-from exdbsql.schema.errors import DatabaseError, NotSupportedError
+from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.model.ddl_statements import CreateIndex, CreateTable, DropIndex, DropTable
 from exdbsql.schema.model.table import Check, Column, IndexColumn, IndexDef, Table, TableKind, UniqueKey
