@@ -21,7 +21,7 @@ from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.commits import Changes, changes_of
 from exdbsql.engine.txn.foreign_keys import NO_LINKS
 from exdbsql.engine.txn.index_keys import CostlyKeys, IndexKeys
-from exdbsql.engine.txn.large.early_checks import Known, check_ahead
+from exdbsql.engine.txn.large.early_checks import Known, check_ahead, rules_of
 from exdbsql.engine.txn.large.publication import move_tables, must_move, run_cancellable
 from exdbsql.engine.txn.rebuilds import unique_definitions
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
@@ -90,9 +90,15 @@ def rehearse(
     transaction = source if isinstance(source, Transaction) else None
     outline = write_set_of(changes_of(source), 0) if isinstance(source, Transaction) else source
     move_tables(database, written)
+    # Computed values are older than this rehearsal, so a copy that takes them can lack rows or have outdated ones.
+    altered = () if resolved is None else resolved.tables
+    computed = {change.table_id for change in altered if change.mapping is not None and change.mapping.has_computed}
     with database.commit_lock:
         tables = SchemaChange(database.dictionary, database.tables_by_id.copy(), [], links=database.links)
-        known = Known(outline.waivers, database.head[0]) if transaction is None else _known_of(database, transaction)
+        committed = {one: (store, None if one in computed else rules_of(store)) for one, store in tables.stores.items()}
+        known = Known(outline.waivers, database.head[0], committed)
+        if transaction is not None:
+            known = _known_on_origin(database, transaction, known)
     before = tables.made
     if resolved is not None:
         _alter_tables(database, tables, resolved, written, rehearsal, transaction is not None)
@@ -158,12 +164,13 @@ class _Preparation:
         return not (table.is_on_disk or must_move(database, table, target.writes, replaced))
 
 
-def _known_of(database: EngineState, transaction: Transaction) -> Known:
+def _known_on_origin(database: EngineState, transaction: Transaction, known: Known) -> Known:
     snapshot = transaction.snapshot
     is_checked = transaction.has_one_snapshot and transaction.catalog is None and not transaction.began_during_ddl
     passed_at = snapshot if is_checked and not database.code.has_deferrable else -1
     uses_log = transaction.has_spilled  # `commit_locally` has cleared it
-    return Known(waivers_of(transaction), database.head[0], snapshot, passed_at, database.in_cluster and uses_log)
+    reserves = database.in_cluster and uses_log
+    return known._replace(waivers=waivers_of(transaction), snapshot=snapshot, passed_at=passed_at, reserves=reserves)
 
 
 def rehearse_transaction(database: EngineState, transaction: Transaction, rehearsal: Rehearsal) -> None:

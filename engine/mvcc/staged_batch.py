@@ -62,7 +62,12 @@ def stage(targets: Sequence[Target], built: Mapping[Index, Build]) -> Steps[None
         elif isinstance(store := table.storage, DiskStore):
             spaces = {one: space for one in indexes if (space := new.get(one) or store._contents.spaces.get(one))}
             batch = _fitting(writes, StagedBatch(store._contents, spaces))
-            yield from batch.compare(store, writes)
+            try:
+                yield from batch.compare(store, writes)
+            except KeyError:  # The successor of an altered table writes rows of a new layout to the same key space.
+                if not table.dropped:
+                    raise
+                return
             batches[batch], writes.staged = writes, batch
     is_large = sum(map(len, batches.values())) > FEW_ROWS or sum(one.size for one in batches.values()) > BATCH_BYTES
     if is_large and _files_of(batches) is None:

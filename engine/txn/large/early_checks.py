@@ -45,6 +45,7 @@ class Known(NamedTuple):
     Attributes:
         waivers: see `Waivers`.
         version: the tables that its DDL replaces have been copied up to this version.
+        tables: by id, the committed tables of that version, each with its `rules_of`, or None if it allows no proof.
         snapshot: that of the transaction, on its origin.
         passed_at: the version against which its statements have checked all constraints, or -1.
         reserves: whether its node-local writes will wait for an outcome.
@@ -53,10 +54,16 @@ class Known(NamedTuple):
 
     waivers: Waivers
     version: int
+    tables: Mapping[int, tuple[StoredTable, object]]
     snapshot: int | None = None
     passed_at: int = -1
     reserves: bool = False
     reindexed: Container[StoredTable] = ()
+
+
+def rules_of(table: StoredTable) -> object:
+    """Return a value that changes with any DDL that can affect a check of the table's rows, or the name of a check."""
+    return table.dropped, table.definition, [(index.name, index) for index in table.checked_indexes]
 
 
 class Check(NamedTuple):
@@ -80,20 +87,19 @@ class Proof:
     """Follows the tables of a check. The constructor and `holds` need the commit lock.
 
     A table that the commit's DDL replaces or indexes must not change at all after `Known.version`. The check may read
-    the copy or the new index, which lack the later changes.
+    the copy or the new index, which lack the later changes. Nor may other DDL change one of the tables after that
+    version, because the check was chosen and named then.
     """
 
-    def __init__(self, database: "EngineState", check: Check, known: Known) -> None:
-        committed = {table: database.tables_by_id.get(table.definition.id) for table in check.tables}
-        self._originals = [
-            old for table, old in committed.items() if old is not None and (old is not table or old in known.reindexed)
-        ]
-        self._journals = {table: table.new_journal() for table, old in committed.items() if old is table}
+    def __init__(self, check: Check, known: Known) -> None:
+        committed = {one: known.tables[one.definition.id] for one in check.tables if one.definition.id in known.tables}
+        self._rules = dict(committed.values())
+        self._originals = [old for table, (old, _) in committed.items() if old is not table or old in known.reindexed]
+        self._journals = {
+            table: table.new_journal() for table in committed if table in self._rules and not table.dropped
+        }
         self._version, self._tolerates, self._is_void = known.version, check.tolerates, False
-        self._definitions, self.reserved = self._present_definitions(), check.reserved
-
-    def _present_definitions(self) -> list[object]:
-        return [one.dropped or (one.definition, one.checked_indexes) for one in (*self._originals, *self._journals)]
+        self.reserved = check.reserved
 
     def keys_behind(self) -> int:
         """Return the most keys of one table that `holds` has yet to examine."""
@@ -102,12 +108,12 @@ class Proof:
     def close(self) -> None:
         """Stop following the tables."""
         self._is_void, self._journals, self._originals, self._tolerates = True, {}, [], lambda *_: False
-        self.reserved = {}
+        self.reserved, self._rules = {}, {}
 
     def holds(self, writes: SpilledWrites, most: int | None = None) -> bool:
         """Whether the check still passes, as far as the next `most` changed keys of each table show."""
-        journals, originals = self._journals, self._originals  # `close` takes no lock
-        is_valid = not self._is_void and self._definitions == self._present_definitions()
+        journals, originals, rules = self._journals, self._originals, self._rules  # `close` takes no lock
+        is_valid = not self._is_void and all(rules_of(table) == then for table, then in rules.items())
         is_valid = is_valid and all(old.changed_at <= self._version for old in originals)
         self._is_void = True  # also after an error
         for table, journal in journals.items():
@@ -137,9 +143,7 @@ class _Proofs:
         lock = self._database.commit_lock
         with lock:
             is_proven = writes.is_proven(check.subject)
-            proof = (
-                cast(Proof, writes.proofs[check.subject]) if is_proven else Proof(self._database, check, self._known)
-            )
+            proof = cast(Proof, writes.proofs[check.subject]) if is_proven else Proof(check, self._known)
             self._proofs[proof] = writes
             has_passed = all(table.changed_at <= check.passed_at for table in check.tables) and check.passed_at >= 0
         for batch in () if is_proven or has_passed else check.batches or writes.batches():
@@ -188,8 +192,9 @@ def check_ahead(
         if type(writes) is SpilledWrites:
             proofs.follow(writes)
             subject, checks = f"checking rows of table {store.name}", []
-            if known.snapshot is not None and store.is_committed:
-                checks.append(_conflict_check(store, known.snapshot))
+            if known.snapshot is not None and store.definition.id in known.tables:
+                committed, _ = known.tables[store.definition.id]  # A copy has no row versions.
+                checks.append(_conflict_check(committed, known.snapshot))
             for index in store.checked_indexes:
                 if index.unique or isinstance(index, ExclusionIndex):
                     rehearsal.run(subject, len(writes), writes.build_entries(index))

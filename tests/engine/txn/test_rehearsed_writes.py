@@ -270,3 +270,26 @@ def test_a_new_index_of_the_same_commit_hides_no_child(sessions, commit, monkeyp
     with pytest.raises(exdbsql.Error) as raised:
         commit(f"CREATE INDEX ON d (p); DELETE FROM p WHERE {parents}")
     assert raised.value.sqlstate == "40001"
+
+
+@pytest.mark.parametrize(
+    "ddl", ["CREATE UNIQUE INDEX ON p (n)", "ALTER TABLE p ADD m int", "ALTER TABLE p ALTER n TYPE numeric"]
+)
+@pytest.mark.parametrize("change", ["UPDATE p SET n = -1 WHERE id = 60", "DELETE FROM p WHERE id = 60"])
+def test_a_commit_that_copies_its_table_loses_no_update(sessions, ddl, change):
+    con, other = sessions
+    run(con, f"BEGIN ISOLATION LEVEL REPEATABLE READ; UPDATE p SET n = n + 1; {ddl}")
+    other.execute(change)
+    with pytest.raises(exdbsql.ConflictError):
+        con.execute("COMMIT")
+
+
+@pytest.mark.parametrize("removal", ["DROP TABLE d", "ALTER TABLE d RENAME TO e"])
+def test_a_proof_does_not_pass_to_another_table_of_the_same_name(sessions, commit, monkeypatch, removal):
+    other, create = sessions[1], "CREATE TABLE d (p int CONSTRAINT k REFERENCES p)"
+    run(other, create)
+    after_first_call(
+        monkeypatch, rehearsal, "stage", lambda: run(other, f"{removal}; {create}; INSERT INTO d VALUES (50)")
+    )
+    with pytest.raises(exdbsql.IntegrityError, match='"k"'):
+        commit(PURGE)
