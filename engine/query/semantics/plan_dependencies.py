@@ -174,7 +174,6 @@ def _state(definitions: Catalog, names: Names, name: str) -> tuple[object, ...]:
         store = definitions.tables.get(name)
         return (
             table,
-            id(table),  # DDL may change a table and change it back while a statement is planned.
             None if store is None else _store_state(store),
             dictionary.indexes_of(name),
             dictionary.structure.entries.get(("parent", name)),
