@@ -70,6 +70,7 @@ class SchemaOwner(Protocol):
     code: SchemaCode
     sequences: SequenceValues
     rebuilt_at: int
+    deferrable_until: int
     altered_at: int
     origin: int
     in_cluster: bool
@@ -286,6 +287,8 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
     database.tables_by_id = schema_change.stores
     database.tables = schema_change.tables
     database.links = schema_change.links
+    if database.code.has_deferrable:
+        database.deferrable_until = version
     database.code = database.code.after(schema_change.stores, schema_change.links, schema_change.touched)
     if advances:
         database.head = (version, database.head[1])

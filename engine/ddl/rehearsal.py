@@ -18,7 +18,7 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement.sizes import bytes_in_memory
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.catalogs import PrivateCatalog
-from exdbsql.engine.txn.commits import Changes, changes_of
+from exdbsql.engine.txn.commits import Changes, changes_of, has_checked_snapshot
 from exdbsql.engine.txn.foreign_keys import NO_LINKS
 from exdbsql.engine.txn.index_keys import CostlyKeys, IndexKeys
 from exdbsql.engine.txn.large.early_checks import Known, check_ahead, rules_of
@@ -166,7 +166,7 @@ class _Preparation:
 
 def _known_on_origin(database: EngineState, transaction: Transaction, known: Known) -> Known:
     snapshot = transaction.snapshot
-    is_checked = transaction.has_one_snapshot and transaction.catalog is None and not transaction.began_during_ddl
+    is_checked = has_checked_snapshot(transaction) and transaction.catalog is None and transaction.temporary is None
     passed_at = snapshot if is_checked and not database.code.has_deferrable else -1
     uses_log = transaction.has_spilled  # `commit_locally` has cleared it
     reserves = database.in_cluster and uses_log

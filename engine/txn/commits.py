@@ -154,7 +154,7 @@ def check_commit(
         refuse_distributed_orphans(transaction)
     if transaction.emptied:
         check_replaced_tables(transaction)
-    snapshot, has_one_snapshot = transaction.snapshot, transaction.has_one_snapshot and not transaction.began_during_ddl
+    snapshot, has_one_snapshot = transaction.snapshot, has_checked_snapshot(transaction)
     is_proven = (snapshot == version and has_one_snapshot and not code.has_deferrable) or code.proves(changes)
     has_node_local_rows = False
     for store, writes in changes:
@@ -176,6 +176,12 @@ def check_commit(
     if (has_node_local_rows or not is_proven) and links.outgoing:
         known, runs_again = snapshot if has_one_snapshot else None, not transaction.defers_key_change
         check_references(links, changes, known, holder, waivers_of(transaction), runs_again=runs_again)
+
+
+def has_checked_snapshot(transaction: Transaction) -> bool:
+    """Whether its statements have checked the constraints that are immediate now, all against its present snapshot."""
+    has_same_timing = transaction._database.deferrable_until <= transaction.snapshot
+    return transaction.has_one_snapshot and has_same_timing and not transaction.began_during_ddl
 
 
 def check_replaced_tables(transaction: Transaction) -> None:

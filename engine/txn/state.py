@@ -98,6 +98,7 @@ class EngineState:
         installing: the tables into which a large exchange is being installed.
         advance_installation: takes a step of that installation.
         state_replaced_at: the version of the last snapshot installation, or 0.
+        deferrable_until: the version of the last DDL that may have made a deferrable constraint immediate, or 0.
         rebuilt_at: the version of the last table rebuild, or 0.
         altered_at, own_ddl_at: in a cluster, the versions of the last DDL on a node-local table, and of this node's.
         sends_keys: whether the cluster's feature level lets entries carry index keys and the origins of moved rows.
@@ -142,7 +143,7 @@ class EngineState:
         self.code = SchemaCode({}, NO_LINKS)
         self.sequences = SequenceValues()
         self.sequence_log: SequenceLog | None = None
-        self.rebuilt_at = self.altered_at = self.own_ddl_at = 0
+        self.rebuilt_at = self.altered_at = self.own_ddl_at = self.deferrable_until = 0
         self.rehearsals: dict[bytes, Builds] = {}
         self.head: tuple[int, int] = (0, 0)
         self.snapshots = SnapshotRegistry()

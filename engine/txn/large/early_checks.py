@@ -182,6 +182,8 @@ def check_ahead(
     proofs = _Proofs(database, known)
     reserved: dict[StoredTable, SpilledReservations] = {}
     for reference, children in _cascades(database, links, written):
+        if reference.child in known.reindexed:  # A snapshot cannot be read through an unpublished index.
+            continue
         cascade = _Cascade(reference, children)
         with closing(cascade.children(database, written)) as batches:
             check = Check(cascade_of(reference), [reference.child], cascade.accepts, cascade.tolerates, batches=batches)

@@ -46,7 +46,7 @@ DDL = [
     f"DROP TABLE c; {CHILD}",
     f"ALTER TABLE c RENAME TO former; {CHILD}",
 ]
-ALWAYS = (0, 1, 2, 144, 708)
+ALWAYS = (0, 1, 2, 144, 708, 1537)
 STEPS = ["move_tables", "stage", "stage_in_memory", "check_ahead", "rehearse_transaction"]
 
 

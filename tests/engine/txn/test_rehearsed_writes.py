@@ -293,3 +293,19 @@ def test_a_proof_does_not_pass_to_another_table_of_the_same_name(sessions, commi
     )
     with pytest.raises(exdbsql.IntegrityError, match='"k"'):
         commit(PURGE)
+
+
+def test_a_deferred_key_of_a_temporary_table_is_checked(sessions, commit):
+    run(sessions[0], "CREATE TEMP TABLE t (u int UNIQUE INITIALLY DEFERRED); UPDATE p SET n = 0 WHERE id = 1")
+    with pytest.raises(exdbsql.IntegrityError):
+        commit("INSERT INTO t SELECT generate_series(1, 200) / 2")
+
+
+@pytest.mark.parametrize("count", [1, 200])
+def test_a_deferred_check_outlives_the_timing_of_its_constraint(sessions, count):
+    con, other = sessions
+    run(con, "CREATE TABLE d (p int CONSTRAINT k REFERENCES p INITIALLY DEFERRED)")
+    run(con, f"BEGIN; INSERT INTO d SELECT -generate_series(1, {count})")
+    other.execute("ALTER TABLE d ALTER CONSTRAINT k NOT DEFERRABLE")
+    with pytest.raises(exdbsql.IntegrityError):
+        con.execute("COMMIT")
