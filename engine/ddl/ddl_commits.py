@@ -155,15 +155,19 @@ def _finish(
 def _check_deferred(database: EngineState, transaction: Transaction, catalog: PrivateCatalog, changes: Changes) -> None:
     """Check the deferrable constraints that the later checks miss.
 
-    Those lack the exclusion indexes of created tables, and skip NOT VALID foreign keys to altered tables.
+    Those lack the exclusion indexes of created tables, and skip NOT VALID foreign keys to altered tables. They also
+    skip a foreign key to such a table that other DDL has made immediate.
     """
+    began_at = transaction.snapshot if transaction.has_one_snapshot else transaction.first_snapshot
     for store, _ in changes:
         for index in store.exclusions if store.definition.id not in catalog.shared else ():
             if index.key.deferrable:
                 constraints.check_index(transaction.by_table[store], index, transaction.snapshot)
         if altered := catalog.altered.get(store.definition.id):
             for reference in catalog.links.incoming.get(store, ()):
-                if not reference.key.is_valid and transaction.deferral.is_deferred(reference.key):
+                key = reference.key
+                may_be_retimed = key.is_valid and database.deferrable_until > began_at
+                if may_be_retimed or (not key.is_valid and transaction.deferral.is_deferred(key)):
                     former = database.links.incoming.get(altered.origin, ())
                     check_new_orphans(transaction, reference.whole or reference, former)
 

@@ -166,6 +166,7 @@ class _Preparation:
 
 def _known_on_origin(database: EngineState, transaction: Transaction, known: Known) -> Known:
     snapshot = transaction.snapshot
+    # `has_deferrable` knows neither uncommitted DDL nor temporary tables.
     is_checked = has_checked_snapshot(transaction) and transaction.catalog is None and transaction.temporary is None
     passed_at = snapshot if is_checked and not database.code.has_deferrable else -1
     uses_log = transaction.has_spilled  # `commit_locally` has cleared it

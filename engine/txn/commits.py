@@ -179,7 +179,7 @@ def check_commit(
 
 
 def has_checked_snapshot(transaction: Transaction) -> bool:
-    """Whether its statements have checked the constraints that are immediate now, all against its present snapshot."""
+    """Whether a transaction has checked the constraints that are immediate now, all against its present snapshot."""
     has_same_timing = transaction._database.deferrable_until <= transaction.snapshot
     return transaction.has_one_snapshot and has_same_timing and not transaction.began_during_ddl
 

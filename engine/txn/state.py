@@ -98,7 +98,7 @@ class EngineState:
         installing: the tables into which a large exchange is being installed.
         advance_installation: takes a step of that installation.
         state_replaced_at: the version of the last snapshot installation, or 0.
-        deferrable_until: the version of the last DDL that may have made a deferrable constraint immediate, or 0.
+        deferrable_until: the version of the last DDL while any constraint was deferrable, or 0.
         rebuilt_at: the version of the last table rebuild, or 0.
         altered_at, own_ddl_at: in a cluster, the versions of the last DDL on a node-local table, and of this node's.
         sends_keys: whether the cluster's feature level lets entries carry index keys and the origins of moved rows.

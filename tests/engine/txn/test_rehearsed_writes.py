@@ -301,11 +301,18 @@ def test_a_deferred_key_of_a_temporary_table_is_checked(sessions, commit):
         commit("INSERT INTO t SELECT generate_series(1, 200) / 2")
 
 
-@pytest.mark.parametrize("count", [1, 200])
-def test_a_deferred_check_outlives_the_timing_of_its_constraint(sessions, count):
+@pytest.mark.parametrize(
+    "change",
+    [
+        "INSERT INTO d VALUES (-1)",
+        "INSERT INTO d SELECT -generate_series(1, 200)",
+        "DELETE FROM p WHERE id = 2; ALTER TABLE p ADD m int",
+    ],
+)
+def test_a_deferred_check_outlives_the_timing_of_its_constraint(sessions, change):
     con, other = sessions
-    run(con, "CREATE TABLE d (p int CONSTRAINT k REFERENCES p INITIALLY DEFERRED)")
-    run(con, f"BEGIN; INSERT INTO d SELECT -generate_series(1, {count})")
+    run(con, "CREATE TABLE d (p int CONSTRAINT k REFERENCES p INITIALLY DEFERRED); INSERT INTO d VALUES (2)")
+    run(con, f"BEGIN; {change}")
     other.execute("ALTER TABLE d ALTER CONSTRAINT k NOT DEFERRABLE")
     with pytest.raises(exdbsql.IntegrityError):
         con.execute("COMMIT")
