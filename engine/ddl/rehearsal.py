@@ -93,9 +93,13 @@ def rehearse(
     # Computed values are older than this rehearsal, so a copy that takes them can lack rows or have outdated ones.
     altered = () if resolved is None else resolved.tables
     computed = {change.table_id for change in altered if change.mapping is not None and change.mapping.has_computed}
+    has_spilled = any(
+        type(writes) is SpilledWrites for writes in (*written.values(), *(t.rows for t in outline.tables))
+    )
     with database.commit_lock:
         tables = SchemaChange(database.dictionary, database.tables_by_id.copy(), [], links=database.links)
-        committed = {one: (store, None if one in computed else rules_of(store)) for one, store in tables.stores.items()}
+        checked = tables.stores.items() if has_spilled else ()
+        committed = {one: (store, None if one in computed else rules_of(store)) for one, store in checked}
         known = Known(outline.waivers, database.head[0], committed)
         if transaction is not None:
             known = _known_on_origin(database, transaction, known)
@@ -115,7 +119,7 @@ def rehearse(
         for writes in changes.values():
             if type(writes) is SpilledWrites:
                 writes.thaw()  # This may copy them.
-    if any(type(writes) is SpilledWrites for writes in changes.values()):
+    if has_spilled:
         for store in changes:
             finish_conversion(database, store)
         rehearsal.follow_others = _Preparation(database, tables, changes, known).renew
