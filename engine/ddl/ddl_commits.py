@@ -29,7 +29,9 @@ from exdbsql.engine.ddl.schema_change import check_references, prepare_schema_ch
 from exdbsql.engine.ddl.stores import has_new_index_keys
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.commit_dots import StoreDots, new_dots
+from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import certification, commits, constraints
 from exdbsql.engine.txn.catalogs import PrivateCatalog
@@ -38,7 +40,7 @@ from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.ddl_parts import without_parts
 from exdbsql.engine.txn.disk_faults import halting
 from exdbsql.engine.txn.foreign_key_checks import links_to_recheck, with_rewritten_orphans
-from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
+from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, Reference
 from exdbsql.engine.txn.index_keys import CostlyKeys, IndexKeys
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
@@ -48,7 +50,7 @@ from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet, write_set_of
-from exdbsql.engine.txn.writes.references import check_new_orphans
+from exdbsql.engine.txn.writes.references import check_all, check_new_orphans
 from exdbsql.schema.errors import ConflictError, Error
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
@@ -156,20 +158,29 @@ def _check_deferred(database: EngineState, transaction: Transaction, catalog: Pr
     """Check the deferrable constraints that the later checks miss.
 
     Those lack the exclusion indexes of created tables, and skip NOT VALID foreign keys to altered tables. They also
-    skip a foreign key to such a table that other DDL has made immediate.
+    trust a foreign key that is immediate, although other DDL can make it so at any time before this commit.
     """
     began_at = transaction.snapshot if transaction.has_one_snapshot else transaction.first_snapshot
-    for store, _ in changes:
+    links, deferral, may_be_retimed = catalog.links, transaction.deferral, database.deferrable_until > began_at
+    for store, writes in changes:
         for index in store.exclusions if store.definition.id not in catalog.shared else ():
             if index.key.deferrable:
                 constraints.check_index(transaction.by_table[store], index, transaction.snapshot)
+        for one in (*links.outgoing.get(store, ()), *links.incoming.get(store, ())) if may_be_retimed else ():
+            if not (one.key.is_valid or one.child.definition.id in deferral.unvalidated):
+                check_all(transaction, [one.whole or one])
         if altered := catalog.altered.get(store.definition.id):
-            for reference in catalog.links.incoming.get(store, ()):
-                key = reference.key
-                may_be_retimed = key.is_valid and database.deferrable_until > began_at
-                if may_be_retimed or (not key.is_valid and transaction.deferral.is_deferred(key)):
-                    former = database.links.incoming.get(altered.origin, ())
-                    check_new_orphans(transaction, reference.whole or reference, former)
+            for one in links.incoming.get(store, ()):
+                is_unchecked = may_be_retimed or deferral.is_deferred(one.key)
+                if is_unchecked and (altered.has_other_stored_keys or _may_remove_parents(one, writes)):
+                    check_new_orphans(transaction, one.whole or one, database.links.incoming.get(altered.origin, ()))
+
+
+def _may_remove_parents(reference: Reference, writes: Writes) -> bool:
+    """Only a deletion removes a value of the primary key."""
+    if not {*reference.parent_positions} <= {*reference.parent.definition.key_positions}:
+        return True
+    return bool(writes.deletions) if type(writes) is SpilledWrites else None in writes.values()
 
 
 def _check_conflicts(

@@ -167,7 +167,8 @@ def check_new_orphans(txn: Transaction, reference: Reference, former: Iterable[R
     earlier = [one for one in former if missing and one.child.definition.id == child_id]
     for one in earlier:
         missing -= orphaned_values(one, one.child.rows_at())
-    if missing and not reference.key.is_valid:  # DDL may have converted the value of an earlier orphan.
+    # DDL may have converted the value of an earlier orphan, and another transaction may have deleted the children.
+    if missing and (not reference.key.is_valid or reference.child.is_committed):
         stored = (one.child_value(row) for one in earlier for row in yielding(one.child.rows_at().values()))
         missing.intersection_update(stored)
     if missing:

@@ -6,7 +6,7 @@ from contextlib import closing, nullcontext
 import pytest
 
 import exdbsql
-from exdbsql.engine.ddl import rehearsal
+from exdbsql.engine.ddl import ddl_commits, rehearsal
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.disk.rocks import Rocks
 from exdbsql.engine.mvcc import staged_batch
@@ -29,6 +29,9 @@ SCHEMA = """
 RENAME = "UPDATE p SET name = 'n' || name, n = n % 50 WHERE id <= 100"
 PURGE = "DELETE FROM p WHERE id > 20"
 LOAD = "INSERT INTO c SELECT g, g, int4range(g, g + 1) FROM generate_series(1, 100) g"
+DEFERRED = (
+    "CREATE TABLE d AS SELECT 2 AS p; ALTER TABLE d ADD CONSTRAINT k FOREIGN KEY (p) REFERENCES p INITIALLY DEFERRED"
+)
 
 
 def run(con, script):
@@ -307,12 +310,40 @@ def test_a_deferred_key_of_a_temporary_table_is_checked(sessions, commit):
         "INSERT INTO d VALUES (-1)",
         "INSERT INTO d SELECT -generate_series(1, 200)",
         "DELETE FROM p WHERE id = 2; ALTER TABLE p ADD m int",
+        "DELETE FROM p WHERE id = 2; CREATE TABLE e (n int)",
+        "INSERT INTO d VALUES (-1); CREATE TABLE e (n int)",
     ],
 )
-def test_a_deferred_check_outlives_the_timing_of_its_constraint(sessions, change):
+@pytest.mark.parametrize("validity", ["", "NOT VALID"])
+@on_disk
+def test_a_deferred_check_outlives_the_timing_of_its_constraint(sessions, change, validity):
     con, other = sessions
-    run(con, "CREATE TABLE d (p int CONSTRAINT k REFERENCES p INITIALLY DEFERRED); INSERT INTO d VALUES (2)")
+    run(con, f"{DEFERRED} {validity}")
     run(con, f"BEGIN; {change}")
     other.execute("ALTER TABLE d ALTER CONSTRAINT k NOT DEFERRABLE")
     with pytest.raises(exdbsql.IntegrityError):
         con.execute("COMMIT")
+
+
+@on_disk
+def test_a_deferred_key_that_becomes_immediate_during_the_commit_is_checked(sessions, monkeypatch):
+    (con, other), check = sessions, ddl_commits._check_deferred
+
+    def retimed(*arguments):
+        monkeypatch.setattr(ddl_commits, "_check_deferred", check)
+        check(*arguments)
+        other.execute("ALTER TABLE d ALTER CONSTRAINT k NOT DEFERRABLE")
+
+    run(con, f"{DEFERRED}; BEGIN; DELETE FROM p WHERE id = 2; ALTER TABLE p ADD m int")
+    monkeypatch.setattr(ddl_commits, "_check_deferred", retimed)
+    with pytest.raises(exdbsql.IntegrityError):
+        con.execute("COMMIT")
+
+
+@on_disk
+def test_a_deferred_key_to_an_altered_table_ignores_children_that_others_have_deleted(sessions):
+    con, other = sessions
+    run(con, f"{DEFERRED}; BEGIN; ALTER TABLE p ADD m int; DELETE FROM p WHERE id = 2")
+    other.execute("DELETE FROM d")
+    con.execute("COMMIT")
+    assert other.execute("SELECT count(*) FROM p").fetchone() == (119,)
