@@ -30,6 +30,9 @@ KEPT_S: Final = 30.0
 ATTEMPTS: Final = 3
 """A member receives the plan at most this often. Its rehearsal can fail on rows that a later commit corrects."""
 
+FAILURES: Final = Error, RecursionError, MemoryError, ImportError
+"""These end only a member's rehearsal. The entry then does the work, and decides."""
+
 _START: Final = "start builds"
 _POLL: Final = "poll builds"
 _END: Final = "end builds"
@@ -133,7 +136,7 @@ class BuildService:
                 check_wanted()
         except AbandonedError:
             pass
-        except (Error, RecursionError, MemoryError, ImportError) as error:
+        except FAILURES as error:
             log.debug("a build for node %d failed: %s", job.origin, type(error).__name__)
         finally:
             engine.rehearsals.pop(key, None)

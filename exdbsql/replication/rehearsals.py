@@ -6,11 +6,14 @@
 
 The plan of a staged commit (R17) follows its parts. It names the stage, and has the other writes.
 
+A site gets no plan, and rehearses when the entry arrives.
+
 A standalone database rehearses alone. If it is durable, the parts are records of its write-ahead log.
 """
 
 import secrets
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from itertools import chain
 from time import monotonic, sleep
@@ -31,7 +34,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import waivers_of
 from exdbsql.engine.txn.write_set import WriteSet, write_set_of
 from exdbsql.replication import early_data
-from exdbsql.replication.peer_builds import POLL_S, Announcement, AppliedLog
+from exdbsql.replication.peer_builds import FAILURES, POLL_S, Announcement, AppliedLog
 from exdbsql.replication.staged_rows import without_spilled_rows
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
 from exdbsql.schema.model.table import REPLICATED
@@ -213,3 +216,17 @@ def rehearse_plan(
             raise chunks
         resolved = with_parts(resolved, chunks)
     rehearse(engine, resolved, written, rehearsal, rest)
+
+
+@contextmanager
+def rehearsed_entry(engine: Engine, resolved: ResolvedDdl | None, rows: WriteSet) -> Iterator[None]:
+    """Rehearse the committed entry that the block applies. Later entries wait meanwhile, but node-local commits do not."""
+    with closing(Builds()) as builds:
+        if resolved is not None:
+            builds.on_close.append(partial(engine.rehearsals.pop, resolved.rehearsal, None))
+            engine.rehearsals[resolved.rehearsal] = builds
+        rehearsal = Rehearsal(builds, engine.commit_lock, pacing=Pacing(engine))
+        with suppress(*FAILURES):
+            rehearse(engine, resolved, {table.table_id: table.rows for table in rows.tables}, rehearsal, rows)
+            rehearsal.catch_up()
+        yield

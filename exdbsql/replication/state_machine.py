@@ -23,6 +23,7 @@ A command is the byte "T" followed by a token and a write set, or one of these m
 
 import itertools
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from typing import Any, Final
 from weakref import WeakKeyDictionary
@@ -86,6 +87,7 @@ class ReplicatedStateMachine:
     Attributes:
         starting: the storage during recovery, then None.
         level: the feature level at the applied position.
+        is_site: whether the node is ``hub_only``.
         has_failed: whether an entry could not be applied.
         early: the rows that this node sent before committing, or None.
         broker: receives the notifications of committed transactions in log order.
@@ -109,7 +111,7 @@ class ReplicatedStateMachine:
         storage: NodeStorage | None,
     ) -> None:
         self.starting = storage
-        self.has_failed = False
+        self.is_site = self.has_failed = False
         self.early: early_data.EarlyData | None = None
         self.named = commit_ids.CommitRegistry()
         self.broker = NotificationBroker()
@@ -241,7 +243,8 @@ class ReplicatedStateMachine:
                 if ddl:
                     return self._apply_resolved(index, origin, token, ddl, rows)
                 apply = partial(self._engine.apply_write_set, index, origin.node_id, rows)
-                return self._apply_commit(index, origin, token, apply)
+                with self._rehearsed(token, None, rows):
+                    return self._apply_commit(index, origin, token, apply)
             case [str(kind), bytes(ahead), bytes(data)] if kind == early_data.PART:
                 return self._parts.add(index, ahead, data)
             case [str(kind), bytes(ahead)] if kind == early_data.DROP:
@@ -308,11 +311,19 @@ class ReplicatedStateMachine:
         apply = partial(self._engine.apply_ddl, index, origin.node_id, resolved, rows)
         before = self._engine.dictionary
         versions = {one: self._engine.sequences.version(one) for one in resolved.sequences}
-        outcome = self._apply_commit(index, origin, token, apply)
+        with self._rehearsed(token, resolved, rows):
+            outcome = self._apply_commit(index, origin, token, apply)
         if outcome is None and self._has_ranges and not resolved.is_seed:
             logged_sequences.note_ddl(self._engine, origin.node_id, before, versions)
         self.check_ranges()
         return outcome
+
+    def _rehearsed(self, token: bytes, resolved: ResolvedDdl | None, rows: WriteSet) -> AbstractContextManager[None]:
+        """On a running site, rehearse a staged commit of another node, or DDL that its origin has rehearsed."""
+        is_large = resolved is None or resolved.rehearsal
+        if is_large and self.is_site and self.starting is None and token not in self._prepared:
+            return rehearsals.rehearsed_entry(self._engine, resolved, rows)
+        return nullcontext()
 
     def _apply_staging(self, index: int, origin: Origin, command: object) -> object:
         match command:

@@ -1,0 +1,139 @@
+"""Early checks change no outcome beside DDL (R15 e).
+
+Node 0 takes a few steps of each rehearsal between two entries, and node 1 rehearses as a site does. Node 2 has no disk,
+so it makes all checks when it applies an entry. The world compares their outcomes and tables.
+"""
+
+from contextlib import suppress
+from random import Random
+
+import pytest
+from greenlet import getcurrent, greenlet
+
+from exdbsim.runs import first_failure, run_seed
+from exdbsim.world import World
+from exdbsql.cluster.core.phases import NORMAL
+from exdbsql.engine.builds.builder import AbandonedError, Builds, Rehearsal
+from exdbsql.engine.ddl.resolution import resolve
+from exdbsql.engine.txn.large.early_checks import Proof
+from exdbsql.replication.large_rows import ROW_PIECES
+from exdbsql.replication.rehearsals import staged_plan_of
+from exdbsql.schema.errors import Error
+from logged_ddl import execute_ddl
+
+from .test_staged_commit_seeds import StagingMachine
+
+TABLES = """CREATE TABLE p (id int PRIMARY KEY, a int CONSTRAINT u UNIQUE, b int);
+    CREATE TABLE c (id int PRIMARY KEY, a int CONSTRAINT k REFERENCES p ON DELETE CASCADE, b int)"""
+RESET = f"DROP TABLE c, p; {TABLES}; INSERT INTO p VALUES (1, 1, 1), (2, 2, 2); INSERT INTO c VALUES (1, 1, 2)"
+OTHER_UNIQUE = "ALTER TABLE p DROP CONSTRAINT u; ALTER TABLE p ADD CONSTRAINT u UNIQUE (b)"
+OTHER_REFERENCE = "ALTER TABLE c DROP CONSTRAINT k; ALTER TABLE c ADD CONSTRAINT k FOREIGN KEY (b) REFERENCES p"
+RIVALS = [
+    ("INSERT INTO p VALUES (3, 3, 1)", OTHER_UNIQUE),
+    ("INSERT INTO c VALUES (2, 1, 9)", OTHER_REFERENCE),
+    ("DELETE FROM p WHERE id = 2", OTHER_REFERENCE),
+    ("ALTER TABLE p ADD m int; INSERT INTO p VALUES (3, 3, 3)", "INSERT INTO p VALUES (4, 3, 4)"),
+    (f"{OTHER_UNIQUE}; INSERT INTO p VALUES (3, 3, 3)", "INSERT INTO p VALUES (4, 4, 3)"),
+    ("ALTER TABLE p ADD m int; INSERT INTO c VALUES (2, 2, 2)", "DELETE FROM p WHERE id = 2"),
+    ("ALTER TABLE c ADD m int; DELETE FROM p WHERE id = 1", "INSERT INTO c VALUES (3, 1, 1)"),
+    ("CREATE INDEX ON c (a); DELETE FROM p WHERE id = 1", "INSERT INTO c VALUES (3, 1, 1)"),
+]
+"""Each script of a pair succeeds alone, but together they break a constraint."""
+
+
+class SteppingMachine(StagingMachine):
+    schema = StagingMachine.schema + TABLES
+    level = ROW_PIECES
+    interrupted = 0
+
+    def __init__(self, node_id):
+        super().__init__(node_id)
+        self.replication.log.is_site = node_id == 1
+        self._running = {}
+
+    def command(self, rng):
+        return None
+
+    def commands_of(self, script, rng):
+        self._script = script
+        return self.commands_for("_run_script", rng)
+
+    def _run_script(self, transaction, rng):
+        for text in map(str.strip, self._script.split(";")):
+            (self._run if text.startswith(("INSERT", "DELETE")) else execute_ddl)(transaction, text)
+
+    def _announce(self, transaction, stage):
+        transaction.own_builds().key = stage[0]
+        resolved = transaction.catalog and resolve(self.engine, transaction, transaction.catalog)
+        self._board[stage] = staged_plan_of(transaction, resolved, stage)
+
+    def _rehearse(self, key, plan):
+        builds = self.engine.rehearsals[key] = Builds()
+        pause = getcurrent().parent.switch
+        rehearsal = Rehearsal(builds, self.engine.commit_lock, pause)
+        with suppress(Error, AbandonedError):
+            self.replication.log.rehearse(plan, rehearsal)
+            pause()
+            rehearsal.catch_up()
+
+    def apply(self, index, origin, command):
+        result, log = super().apply(index, origin, command), self.replication.log
+        for key, stage in log.stages.by_id.items() if self.node_id == 0 else ():
+            if key not in self._running and (plan := self._board.get((key, len(stage.parts)))):
+                self._running[key] = greenlet(self._rehearse)
+                self._running[key].switch(key, plan)
+        for running in filter(None, self._running.values()):
+            for _ in range(Random(index).choice((5, 20, 100))):
+                running.switch()
+            type(self).interrupted += not running.dead
+        for name in "pc":
+            self.engine.table(name).check()
+        return result
+
+
+class OvertakingWorld(World):
+    """One commit passes between the parts and the last entry of another."""
+
+    is_reset = False
+
+    def client(self):
+        super().client()
+        node, rng = self.nodes[self.rng.random() < 0.75], self.rng
+        if self.faults and node.up and node.replica.core.phase == NORMAL and not node.waiting:
+            for command in () if node.replica.core.membership.leaving else self._commands(node.machine, rng):
+                node.waiting[node.replica.submit(command)] = self.now
+            self.turn(node)
+
+    def _commands(self, machine, rng):
+        self.is_reset = not self.is_reset
+        if self.is_reset:
+            return machine.commands_of(RESET, rng)
+        scripts = rng.choice(RIVALS) if rng.random() < 0.7 else map(rng.choice, rng.sample(RIVALS, 2))
+        first, second = (machine.commands_of(script, rng) for script in scripts)
+        return *first[:-1], *second, *first[-1:]
+
+
+def options():
+    return {
+        "machine": type("Stepping", (SteppingMachine,), {"_board": {}}),
+        "ranks": (1, 1, 1),
+        "kind": OvertakingWorld,
+    }
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("count", [pytest.param(4, marks=pytest.mark.slow), pytest.param(100, marks=pytest.mark.soak)])
+def test_early_checks_change_no_outcome_beside_ddl(count):
+    chosen = options()
+    for seed in range(count):
+        run_seed(seed, disks=seed % 4 == 1, **chosen)
+    assert chosen["machine"].interrupted
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("forgotten", ["_rules", "_originals"])
+def test_a_proof_that_ignores_ddl_is_found(monkeypatch, forgotten):
+    begin = Proof.__init__
+    monkeypatch.setattr(Proof, "__init__", lambda self, *given: begin(self, *given) or getattr(self, forgotten).clear())
+    assert first_failure(range(100), lambda replica: None, **options()) is not None
