@@ -11,8 +11,10 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import takewhile
 from typing import Any, Final
 
+from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.storage import Writes
@@ -101,25 +103,47 @@ class Claims:
             )
         for index in store.checked_indexes:
             if isinstance(index, ComputedIndex) and index.is_functional:
-                error = self._clash(index, keys.position, [(writes, keys)] if parts is None else parts())
+                error = self._clash(index, writes, keys, parts)
             else:
                 error = constraints.newest_violation(store, writes, (index,))
             if error is not None:
                 return error
         return None
 
-    def _clash(self, index: ComputedIndex, checked: int, batches: Iterable[tuple[Writes, IndexKeys]]) -> Error | None:
+    def _clash(self, index: ComputedIndex, writes: Writes, keys: IndexKeys, parts: Parts | None) -> Error | None:
         """Compare the changed keys of an entry with the claims that its origin has not seen."""
         store = index.store
         concurrent = {
             key: value
-            for position, _, _, rows, values in self._since(checked, store, index.name)
+            for position, _, _, rows, values in self._since(keys.position, store, index.name)
             for key, value in zip(rows, values, strict=True)
             if store.touched.get(key, (0,))[0] == position  # A later change of the row has its own claim.
         }
-        if not concurrent:
+        if not concurrent or (type(writes) is SpilledWrites and _rules_out(writes, index, concurrent)):
             return None
+        batches = [(writes, keys)] if parts is None else parts()
         return next(filter(None, (_clash_with(index, *batch, concurrent) for batch in batches)), None)
+
+
+def begin_hashes(writes: SpilledWrites, store: StoredTable) -> None:
+    """Let staged writes keep hashes of their claims, so that certification rarely reads their parts again."""
+    unique = (index for index in store.functional_indexes if index.unique)
+    writes.claim_hashes = {(index.name, tuple(index.inputs)): SpilledMap(writes.disk) for index in unique}
+
+
+def add_hashes(writes: SpilledWrites, batch: Writes, keys: IndexKeys) -> None:
+    """Add all that `_clash_with` would compare of a batch. Each batch of the parts must be added."""
+    for (name, inputs), hashes in writes.claim_hashes.items():
+        claimed = keys.claimed.get(name, {})
+        compared = (*claimed.values(), *(_inputs(inputs, batch.get(key)) for key in claimed))
+        hashes.update((hash(one), None) for one in compared)
+
+
+def _rules_out(writes: SpilledWrites, index: ComputedIndex, concurrent: dict[Key, Any]) -> bool:
+    """Whether the hashes prove that no batch clashes. A node without them reaches the same outcome."""
+    hashes = writes.claim_hashes.get((index.name, tuple(index.inputs))) if index.unique else None
+    compared = (*concurrent.values(), *(_inputs(index.inputs, index.store.newest(key)) for key in concurrent))
+    return hashes is not None and not any(hash(one) in hashes for one in compared)
 
 
 def _clash_with(index: ComputedIndex, writes: Writes, keys: IndexKeys, concurrent: dict[Key, Any]) -> Error | None:
@@ -127,10 +151,11 @@ def _clash_with(index: ComputedIndex, writes: Writes, keys: IndexKeys, concurren
     own = {
         inputs: value
         for key, value in keys.claimed.get(index.name, {}).items()
-        if not index.is_null(value) and (inputs := _inputs(index, writes.get(key))) != _inputs(index, store.newest(key))
+        if not index.is_null(value)
+        and (inputs := _inputs(index.inputs, writes.get(key))) != _inputs(index.inputs, store.newest(key))
     }
     # A row with the same inputs as a written row counts as having that row's key.
-    others = (own.get(_inputs(index, store.newest(key)), value) for key, value in concurrent.items())
+    others = (own.get(_inputs(index.inputs, store.newest(key)), value) for key, value in concurrent.items())
     distinct = dict.fromkeys(own.values())
     if not isinstance(index, ExclusionIndex):
         return next((constraints.unique_violation(store, index, one) for one in others if one in distinct), None)
@@ -141,9 +166,9 @@ def _clash_with(index: ComputedIndex, writes: Writes, keys: IndexKeys, concurren
     return next((constraints.exclusion_violation(index, *clash) for clash in clashes), None)
 
 
-def _inputs(index: ComputedIndex, row: Row | None) -> bytes:
-    """The encoded columns that the index reads. Equal values can give different keys, as 1.0 and 1.00 do."""
-    return b"" if row is None else pack([row[at] for at in index.inputs])
+def _inputs(positions: Iterable[int], row: Row | None) -> bytes:
+    """The encoded columns that an index reads. Equal values can give different keys, as 1.0 and 1.00 do."""
+    return b"" if row is None else pack([row[at] for at in positions])
 
 
 def claim_from_wire(packed: Any) -> Claim:

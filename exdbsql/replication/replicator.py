@@ -497,7 +497,7 @@ class Replication:
                 locks.releases = False
             outcome = self._submit(command, token, locks)
             if transaction.is_open and isinstance(outcome, ConflictError):
-                repeats = attempt < _ATTEMPTS and not transaction.locker.has_lost_locks
+                repeats = attempt < _ATTEMPTS and not (locker is not None and locker.has_lost_locks)
         finally:
             if transaction.is_open and not repeats:
                 transaction.end()
@@ -514,8 +514,8 @@ class Replication:
             self._settle(token, committed=True)
 
     def _prepare(self, token: bytes, transaction: Transaction, own_stages: int = 0) -> PreparedCommit:
-        """Another staged commit can cause a false conflict, so a transaction with waiting locks stays open beside one."""
-        ends = not transaction.takes_locks or len(self.log.stages.by_id) <= own_stages
+        """Another staged commit can cause a false conflict, so a transaction without DDL stays open beside one."""
+        ends = len(self.log.stages.by_id) <= own_stages
         return self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token), ends)
 
     def _complete_command(

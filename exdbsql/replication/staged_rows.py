@@ -22,6 +22,7 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS, Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.claims import add_hashes, begin_hashes
 from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.history_summary import KeyRange
 from exdbsql.engine.txn.index_keys import CostlyKeys, IndexKeys
@@ -101,8 +102,11 @@ class OutgoingRows:
         """Yield the encoded batches of all tables."""
         for store, writes in self.tables.items():
             keys, has_claims = KeyRange(), any(index.is_constraint for index in store.functional_indexes)
+            begin_hashes(writes, store)
             for batch in writes.batches():
                 claims = IndexKeys(0, CostlyKeys().for_entry(store, batch).claimed) if has_claims else None
+                if claims is not None:
+                    add_hashes(writes, batch, claims)
                 are_new = (
                     keys.are_new
                     and store.is_committed
@@ -182,7 +186,9 @@ class IncomingRows:
             self._dictionary = dictionary_from_wire(unpack(part))
         else:
             for table in _batches_in(part, self._stand_ins):
-                self._writes_of(table.table_id).update(table.rows)
+                (writes := self._writes_of(table.table_id)).update(table.rows)
+                if table.keys is not None and isinstance(writes, SpilledWrites):
+                    add_hashes(writes, table.rows, table.keys)
 
     def _writes_of(self, table_id: int) -> SpilledWrites | dict[Key, Row | None]:
         assert self._dictionary is not None
@@ -194,7 +200,8 @@ class IncomingRows:
                 indexed = rebuilt(store, table, self._dictionary, {}, 0)
                 committed = self._engine.tables_by_id.get(table_id)
                 is_empty = committed is None or not committed.count()
-                self._writes[table_id] = SpilledWrites(self._engine.disk, indexed, is_empty)
+                writes = self._writes[table_id] = SpilledWrites(self._engine.disk, indexed, is_empty)
+                begin_hashes(writes, indexed)
             else:
                 self._writes[table_id], self._stand_ins[table_id] = {}, store
         return self._writes[table_id]

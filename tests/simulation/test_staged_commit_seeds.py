@@ -399,6 +399,7 @@ def test_a_broken_summary_is_found(monkeypatch, target, broken):
     [
         ("replication.stages.Stages.chunks", lambda *_, is_local: iter(())),
         ("replication.stages.Stages.take", lambda stages, stage_id, count: stages.by_id.pop(stage_id, None)),
+        ("replication.staged_rows.add_hashes", lambda *_: None),
         ("replication.staged_rows._claims_in", lambda *_: ()),
         ("engine.txn.history_summary.HistorySummary.add_range", lambda *_: None),
         ("engine.txn.certification._is_undisturbed", lambda *_: True),

@@ -24,6 +24,7 @@ from weakref import WeakKeyDictionary
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
+from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.mvcc.base.keys import value_reader
 from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
 from exdbsql.engine.mvcc.base.sorted_set import Bound
@@ -80,6 +81,7 @@ class SpilledWrites(LargeWrites):
         staged: the `StagedBatch` that a rehearsal has prepared for the commit, or None.
         proofs: the checks of the commit that it has made, by subject, and the batch for a table in memory.
         cascaded: for the proof of a cascade, the removed values whose children are all among these writes.
+        claim_hashes: by the name and the input columns of an index; see :mod:`exdbsql.engine.txn.claims`.
         rejected: for each check that has failed on the origin, the batch at which it did.
         open_generation: the first step of their application, once their commit has decided on it.
     """
@@ -98,6 +100,7 @@ class SpilledWrites(LargeWrites):
         self._entries: list[SpilledEntries] = []
         self.proofs: dict[object, Proof | None] = {}
         self.cascaded: Mapping[object, Container[Any]] = {}
+        self.claim_hashes: Mapping[tuple[str, tuple[int, ...]], SpilledMap] = {}
         self.rejected: dict[object, Writes] = {}
         self._read_by: WeakKeyDictionary[Index, None] = WeakKeyDictionary()  # shared with the copies
         self._last: Writes = {}  # The checks of a statement read the batch that it has just written.
@@ -377,7 +380,7 @@ class SpilledWrites(LargeWrites):
 
     def drop_derived(self) -> None:
         """Free all but the writes."""
-        self._entries, self._last, self.staged = [], {}, None
+        self._entries, self._last, self.staged, self.claim_hashes = [], {}, None, {}
         self.forget_proofs()
 
     def mark_applied(self) -> None:

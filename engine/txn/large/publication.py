@@ -40,9 +40,7 @@ def spill_for_commit(transaction: "Transaction") -> None:
 
 
 def _may_stage(database: "EngineState", store: StoredTable, rows: int) -> bool:
-    """Certification aborts other commits if it cannot list keys: of functional indexes, and all below feature level 4."""
-    if database.in_cluster and any(index.is_constraint for index in store.functional_indexes):
-        return False
+    """Below feature level 4, certification lists no staged keys, which aborts more of the other commits."""
     if not (store.is_on_disk or (database.placement.allows_disk(store.definition) and database.has_other_writers())):
         return False
     return database.has_level_4() and (store.is_committed or store.count() < _COPIED_PER_WRITTEN * rows)

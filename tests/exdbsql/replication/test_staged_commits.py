@@ -4,7 +4,7 @@ import itertools
 import shutil
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from functools import partial
 
 import pytest
@@ -13,6 +13,7 @@ from exdbsql import EARLY_DATA_SEND
 from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.host.work_watch import WorkWatch
 from exdbsql.cluster.replica.replica import ReplicaConfig
+from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.durability import checkpoints
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.placement import Placement
@@ -127,15 +128,22 @@ def test_only_real_conflicts_abort_the_commits_in_flight_beside_a_load(made, mon
         pytest.param("CREATE UNIQUE INDEX ON t (upper(name))", 1, marks=pytest.mark.slow),
     ],
 )
-def test_a_commit_with_waiting_locks_survives_a_large_one_that_overtakes(made, monkeypatch, setup, rows):
+@pytest.mark.parametrize("locks", ["wait", pytest.param("optimistic", marks=pytest.mark.slow)])
+def test_a_commit_survives_a_large_one_that_overtakes(made, monkeypatch, setup, rows, locks):
     monkeypatch.setattr(staged_rows, "LISTED_KEYS", 0)
     con, other, third = map(made.connect, range(3))
     for text in (setup, LOAD):
         con.execute(text)
     assert count(made) == ROWS
     update, parts = "UPDATE t SET name = -id WHERE id % 2 =", staged_rows.OutgoingRows.parts
-    for text in ("SET row_locks = wait", "BEGIN", "INSERT INTO l VALUES (1)", f"{update} 0 AND id <= {2 * rows}"):
+    other.execute(f"SET row_locks = {locks}")
+    for text in (
+        "BEGIN ISOLATION LEVEL REPEATABLE READ",
+        "INSERT INTO l VALUES (1)",
+        f"{update} 0 AND id <= {2 * rows}",
+    ):
         other.execute(text)
+    third.execute("SET row_locks = wait")
     submit, free_rows = made.node(1).submit, []
 
     def overtaken(*given, **options):
@@ -148,7 +156,8 @@ def test_a_commit_with_waiting_locks_survives_a_large_one_that_overtakes(made, m
         monkeypatch.setattr(staged_rows.OutgoingRows, "parts", parts)
         monkeypatch.setattr(made.node(1), "submit", overtaken)
         other.execute("COMMIT")
-    assert free_rows == [[], []]
+    assert len(free_rows) == 2
+    assert locks != "wait" or free_rows == [[], []]
     assert everywhere(made, "SELECT count(*) FROM t WHERE name LIKE '-%'") == (ROWS // 2 + rows,)
     assert other.execute("TABLE l").fetchall() == [(1,)]
 
@@ -310,3 +319,42 @@ def test_a_short_entry_that_finishes_a_move_keeps_the_heartbeats(tmp_path, monke
         for key in range(20):
             con.execute(f"INSERT INTO t VALUES ({key}, '{key}' || repeat('x', 10000))")
         assert seen == [True] and engine.table("t").is_on_disk
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "clashes"), [("other", False), ("Name 7", True)])
+def test_certification_reads_the_claims_of_the_parts_only_after_a_clash(made, monkeypatch, name, clashes):
+    con, other, reads = made.connect(0), made.connect(1), []
+    con.execute("CREATE UNIQUE INDEX ON t (upper(name))")
+    assert count(made) == 0
+    rival = partial(other.execute, f"INSERT INTO t VALUES (0, '{name}')")
+    command, read = replicator.staged_command, staged_rows._claims_in
+    monkeypatch.setattr(replicator, "staged_command", lambda *given: (rival(), command(*given))[-1])
+    monkeypatch.setattr(staged_rows, "_claims_in", lambda *given: reads.append(1) or read(*given))
+    with pytest.raises(Error, match="duplicate") if clashes else nullcontext():
+        con.execute(LOAD)
+    assert (count(made), len(reads)) == ((1, 3) if clashes else (ROWS + 1, 0))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("text", ["UPDATE t SET name = id", "CREATE INDEX ON t (upper(name))"])
+def test_a_site_takes_local_commits_while_it_prepares_an_entry(tmp_path, monkeypatch, text):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", spill=10_000))
+    with nodes(tmp_path, ranks=(1, 0), is_disk=True, start=False) as made, ThreadPoolExecutor() as threads:
+        made.start(0)
+        site = made.start(1, hub_only=True)
+        made.ready()
+        con, local, pause, numbers = made.connect(0), made.connect(1), Pacing.pause, itertools.count()
+        con.execute(LOAD)
+        assert count(made) == ROWS
+
+        def commit_locally(pacing):
+            if pacing._database is site.engine:
+                threads.submit(local.execute, f"INSERT INTO l VALUES ({next(numbers)})").result(DEADLINE_S)
+            pause(pacing)
+
+        monkeypatch.setattr(Pacing, "pause", commit_locally)
+        con.execute(text)
+        assert count(made) == ROWS
+        assert local.execute("SELECT count(*) > 0 FROM l").fetchone() == (True,)
+        assert not site.engine.rehearsals
