@@ -53,9 +53,10 @@ def main():
     parser.add_argument("--cache", type=Path, default=Path("/var/tmp") / f"exdbsql-applications-{os.geteuid()}")
     parser.add_argument("--postgresql", action="store_true", help="check the journeys on a private PostgreSQL")
     parser.add_argument("--replay", action="store_true", help="time their statements on full tables beside PostgreSQL")
+    parser.add_argument("--upgrade", action="store_true", help="run them on the latest release, upgrade, dump, restore")
     options = parser.parse_args()
     known = FILLED if options.replay else NAMES
-    server = "replay" if options.replay else "postgresql" if options.postgresql else "exdbsql"
+    server = next((mode for mode in ("replay", "postgresql", "upgrade") if getattr(options, mode)), "exdbsql")
     if unknown := [name for name in options.names if name not in known]:
         parser.error(f"unknown application {unknown[0]}; choose from {', '.join(known)}")
     if not namespace.available():

@@ -11,6 +11,7 @@ from benchmarks.postgres_server import PostgresServer
 from exdbsql.daemon.local_cluster import LocalCluster
 from tests.applications.namespace import start_loopback
 from tests.applications.replay import LOG_SETTINGS, replay
+from tests.applications.upgrade import released_nodes, upgrade
 
 
 @contextmanager
@@ -32,13 +33,29 @@ def postgresql(settings):
         server.stop()
 
 
+def journey(script, folder, urls, pids):
+    environment = {"PATH": os.environ["PATH"], "LANG": "C.UTF-8", "URLS": " ".join(urls)}
+    environment.update(NODE_PIDS=" ".join(map(str, pids)), EXDBSQL_PYTHON=sys.executable, PROJECT=str(Path.cwd()))
+    return subprocess.call(["bash", script, "run", folder], env=environment)
+
+
+def upgrade_after_journey(script, folder):
+    """The release does not change, so later runs use its data again. The journey kills no node."""
+    if not (kept := folder / "released").exists():
+        with released_nodes(folder / "nodes") as cluster:
+            if status := journey(script, folder, cluster.urls, []):
+                return status
+        cluster.folder.rename(kept)
+    return upgrade(kept, folder)
+
+
 def main(server, script, folder):
     start_loopback()
+    if server == "upgrade":
+        return upgrade_after_journey(script, Path(folder))
     settings = LOG_SETTINGS if server == "replay" else ()
     with exdbsql(Path(folder)) if server == "exdbsql" else postgresql(settings) as (urls, pids):
-        environment = {"PATH": os.environ["PATH"], "LANG": "C.UTF-8", "URLS": " ".join(urls)}
-        environment.update(NODE_PIDS=" ".join(map(str, pids)), EXDBSQL_PYTHON=sys.executable, PROJECT=str(Path.cwd()))
-        status = subprocess.call(["bash", script, "run", folder], env=environment)
+        status = journey(script, folder, urls, pids)
         if status or server != "replay":
             return status
         return replay(urls[0], Path(script).with_name("fill.sql"), Path(folder))
