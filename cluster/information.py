@@ -117,6 +117,8 @@ class ExchangeReport:
         evicted: table -> rows that an eviction removed.
         kept: table -> rows that match the condition of an eviction, but are not received yet or are in use.
         replaced: (table, node) -> rows that writes to evicted keys replaced. A client gets warnings instead.
+        quarantined: (table, node) -> changes that the node set aside. A client gets warnings instead.
+        resolved: table -> changes that QUARANTINE took out of the quarantine. `kept` counts the others.
     """
 
     travelled: dict[tuple[str, int, int], int] = field(default_factory=dict)
@@ -124,6 +126,8 @@ class ExchangeReport:
     evicted: dict[str, int] = field(default_factory=dict)
     kept: dict[str, int] = field(default_factory=dict)
     replaced: dict[tuple[str, int], int] = field(default_factory=dict, repr=False)
+    quarantined: dict[tuple[str, int], int] = field(default_factory=dict, repr=False)
+    resolved: dict[str, int] = field(default_factory=dict, repr=False)
 
     @property
     def total(self) -> int:

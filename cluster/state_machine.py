@@ -242,6 +242,23 @@ class ExchangeStore(Protocol):
         """Make the inventories durable before another node evicts rows. Raises an Error if that is impossible."""
         ...
 
+    def quarantined(self, operation: str) -> dict[str, int]:
+        """By table, the changes that a prepared operation sets aside, without the zeros."""
+        ...
+
+    def prepare_quarantined(
+        self,
+        operation: str,
+        conditions: Mapping[str, Condition | None],
+        senders: Collection[int] | None,
+        keep: str | None,
+    ) -> Steps[tuple[dict[str, int], dict[str, int]]]:
+        """Like `prepare`, for the quarantined changes that match now. With "discard" as `keep`, this node's rows win.
+
+        The steps count by table the changes that will leave the quarantine, and those that stay.
+        """
+        ...
+
     def plan_eviction(
         self, conditions: Mapping[str, Condition | None]
     ) -> Callable[[Mapping[int, Mapping[str, Inventory]]], Steps[tuple[dict[str, int], dict[str, int]]]]:

@@ -36,7 +36,7 @@ from functools import partial
 
 from exdbsql.cluster.exchange import frames, tasks
 from exdbsql.cluster.exchange.evict import Evict, check_receivers
-from exdbsql.cluster.exchange.gather import Gather
+from exdbsql.cluster.exchange.gather import Gather, GatherQuarantined
 from exdbsql.cluster.exchange.host import ExchangeHost
 from exdbsql.cluster.exchange.operations import Done, Operation
 from exdbsql.cluster.exchange.participant import TIMEOUT_CHECKS, Participant
@@ -114,6 +114,12 @@ class ExchangeCoordinator:
         else:
             self._begin(partial(Evict, conditions), list(conditions), nodes, done)
 
+    def resolve_quarantined(
+        self, conditions: Mapping[str, Condition | None], senders: Sequence[int] | None, done: Done, keep: str | None
+    ) -> None:
+        """Begin to retry or discard changes, as ``ExchangeStore.prepare_quarantined`` describes."""
+        self._begin(partial(GatherQuarantined, conditions, senders), list(conditions), (), done, keep, runs_alone=True)
+
     def _begin(
         self,
         kind: Callable[..., Operation],
@@ -122,6 +128,7 @@ class ExchangeCoordinator:
         done: Done,
         keep: str | None = None,
         filters: Mapping[str, str] | None = None,
+        runs_alone: bool = False,
     ) -> None:
         try:
             names = list(self._store.distributed_tables() if tables is None else dict.fromkeys(tables))
@@ -130,7 +137,7 @@ class ExchangeCoordinator:
         except Error as error:
             done(error)
             return
-        if kind is not Sweep and (not others or not names):
+        if not (runs_alone or (others and names)):
             done(ExchangeReport())
             return
         self._count += 1
@@ -172,7 +179,9 @@ class ExchangeCoordinator:
         tables = [table for table in self._store.distributed_tables() if self._store.has_tombstones(table)]
         sweeping = any(isinstance(operation, Sweep) for operation in self._own.values())
         if tables and not sweeping and (members := self._host.members()):
-            self._begin(Sweep, tables, sorted(members.intersection(self._host.connected())), lambda result: None)
+            self._begin(
+                Sweep, tables, sorted(members.intersection(self._host.connected())), lambda _: None, runs_alone=True
+            )
 
     def _others(
         self, nodes: Sequence[int] | None, outcome: str = "nothing was shipped to or from any node"

@@ -9,7 +9,7 @@ from exdbsql.cluster.exchange import frames
 from exdbsql.cluster.exchange.operations import Operation, prepare_complete
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge
-from exdbsql.schema.distribution.shipment import Phase, Progress, ScratchMap, TableShipment
+from exdbsql.schema.distribution.shipment import Condition, Phase, Progress, ScratchMap, TableShipment
 from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.threads.steps import Steps
 
@@ -76,6 +76,8 @@ class Gather(Operation):
         for (source, _), counts in zip(shipped, taken, strict=True):
             self._report.taken.update({(table, source, self.node_id): n for table, n in counts.items() if n})
         self._report.replaced.update({(table, self.node_id): n for table, n in self._store.replaced(self.name).items()})
+        for table, count in self._store.quarantined(self.name).items():
+            self._report.quarantined[table, self.node_id] = count
         self._committed = True
         self._run(self._commit(), is_cancellable=False)
 
@@ -143,3 +145,26 @@ class Gather(Operation):
             self._tasks.start(self._store.finish(self.name, False))
         elif self._left and self._announced:
             self._host.send_bulk(self._left[0], frames.frame(frames.CANCEL, self.name))
+
+
+class GatherQuarantined(Gather):
+    """Retries or discards quarantined changes. No other node takes part."""
+
+    def __init__(
+        self, conditions: Mapping[str, Condition | None], senders: Sequence[int] | None, *arguments: Any
+    ) -> None:
+        super().__init__(*arguments)
+        self._conditions, self._senders = conditions, senders
+
+    def start(self) -> None:
+        self._prepared = True
+        self._run(
+            self._resolve(self._store.prepare_quarantined(self.name, self._conditions, self._senders, self._keep))
+        )
+
+    def _resolve(self, steps: Steps[tuple[dict[str, int], dict[str, int]]]) -> Steps[None]:
+        resolved, kept = yield from steps
+        self._report.resolved.update(resolved)
+        self._report.kept.update(kept)
+        self._committed = True
+        self._run(self._commit(), is_cancellable=False)

@@ -291,7 +291,8 @@ class Participant:
     def _keep(self, name: str, prepared: Prepared, taken: Mapping[str, int]) -> Steps[None]:
         if (yield from self._store.keep(name)):
             prepared.unsaid = None
-            counts = [taken, replaced] if (replaced := self._store.replaced(name)) else [taken]
+            warnings = self._store.replaced(name), self._store.quarantined(name)
+            counts = [taken, *warnings] if any(warnings) else [taken]
             frame = frames.frame(frames.PREPARED, name, *map(frames.counts_to_wire, counts))
             self._answers.send(prepared.origin, name, frame)
 

@@ -22,6 +22,21 @@ DEFINED_S: Final = 1.0
 it returns, and a CREATE TABLE just before the exchange may not be everywhere."""
 
 
+Start = Callable[[ExchangeCoordinator, Request], None]
+
+
+def _checked(check: Callable[[], None], start: Start) -> Start:
+    def checked(coordinator: ExchangeCoordinator, request: Request) -> None:
+        try:
+            check()
+        except Error as error:
+            request.settle(error)
+        else:
+            start(coordinator, request)
+
+    return checked
+
+
 class ExchangeCalls:
     """One node's exchange calls. `wait_everywhere` waits, with a timeout in seconds, until nodes have caught up."""
 
@@ -79,15 +94,23 @@ class ExchangeCalls:
         `check` runs in the listener just before the start. It raises an Error if DDL has outdated the conditions.
         """
 
-        def start(coordinator: ExchangeCoordinator, request: Request) -> None:
-            try:
-                check()
-            except Error as error:
-                request.settle(error)
-            else:
-                coordinator.evict(conditions, nodes, request.settle)
-
+        start = _checked(check, lambda coordinator, request: coordinator.evict(conditions, nodes, request.settle))
         return self._run("evict()", start, nodes, None, wait or Wait())
+
+    def resolve_quarantined(
+        self,
+        conditions: Mapping[str, Callable[[Any], bool] | None],
+        senders: Sequence[int] | None,
+        keep: str | None,
+        check: Callable[[], None],
+        wait: Wait,
+    ) -> ExchangeReport:
+        """Retry or discard the quarantined changes that meet their table's condition. `check` is that of `evict`."""
+
+        def start(coordinator: ExchangeCoordinator, request: Request) -> None:
+            coordinator.resolve_quarantined(conditions, senders, request.settle, keep)
+
+        return self._run("quarantine()", _checked(check, start), (), None, wait)
 
     def running(self) -> list[tuple[Wait, str, Progress]]:
         """The exchanges that this node has started and not finished, oldest first, each with its command."""
@@ -141,7 +164,7 @@ class ExchangeCalls:
     def _run(
         self,
         call: str,
-        start: Callable[[ExchangeCoordinator, Request], None],
+        start: Start,
         nodes: Sequence[int] | None,
         timeout: float | None,
         wait: Wait,

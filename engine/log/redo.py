@@ -252,7 +252,7 @@ def take_in(
         dots.knowledge = knowledge
         dots.floor = merged(dots.floor, floor)
         dots.forget(gone)
-        dots.conflicts.extend(conflicts)
+        dots.conflicts.extend(conflicts, knowledge)
         dots.conflicts.aliases.extend(conflicts.aliases, dots.get)
 
 

@@ -47,6 +47,10 @@ class Causality:
         """
         return other_row is not None and is_other_lineage(dot, other_dot) and not self.holds(other_dot, other_row)
 
+    def replaces(self, dot: Dot, row: Row | None, other_dot: Dot, other_row: Row | None) -> bool:
+        """Whether the version that the node holds supersedes another one, and is no blind write."""
+        return self.supersedes(dot, row, other_dot, other_row) and not self.is_blind_write(dot, other_dot, other_row)
+
     def holds(self, dot: Dot, row: Row | None) -> bool:
         """Whether the node has this version of a row or a later one, and certainly has not evicted it."""
         return not covers(self.knowledge.evicted, dot) and self.has_seen(dot, row)

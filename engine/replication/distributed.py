@@ -17,10 +17,11 @@ from typing import TYPE_CHECKING, Final, TypeVar, cast
 from exdbsql.engine.ddl.index_problems import review_table
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.log.redo import take_in
+from exdbsql.engine.mvcc.dots.conflict_log import DISCARD
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of, resolution_origin
 from exdbsql.engine.mvcc.garbage import Garbage
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.replication import shipments, tombstones
+from exdbsql.engine.replication import quarantine, shipments, tombstones
 from exdbsql.engine.replication.clearances import Clearances
 from exdbsql.engine.replication.eviction import Counts, Eviction, LockFreeRows, Receipts
 from exdbsql.engine.replication.exchange_checks import check_constraints
@@ -30,6 +31,7 @@ from exdbsql.engine.replication.filter_cache import FilterCache
 from exdbsql.engine.replication.installation import Installation, overflowing_tables
 from exdbsql.engine.replication.missed_changes import report_missed, report_replaced
 from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange
+from exdbsql.engine.replication.rejections import Rejections
 from exdbsql.engine.replication.row_merge import RowMerge, altered_table
 from exdbsql.engine.txn.commits import release
 from exdbsql.schema.distribution.knowledge import Knowledge
@@ -163,14 +165,61 @@ class Exchange:
 
         Raises:
             ConflictError: a row was changed on both sides (not retryable) or is being changed, or a table is altered.
-            IntegrityError: a row would break a constraint here.
+            IntegrityError: a row would break a constraint here, and its table has no quarantine.
+            OperationalError: 54000, a quarantine is full.
             ProgrammingError: as `vectors`.
         """
+        has_quarantine = any(one.on_error == "quarantine" for one in self._database.dictionary.tables.values())
+        return (yield from self._prepare(operation, shipped, keep, Rejections(len(shipped) if has_quarantine else 0)))
+
+    def prepare_quarantined(
+        self,
+        operation: str,
+        conditions: Mapping[str, Condition | None],
+        senders: Collection[int] | None,
+        keep: str | None,
+    ) -> Steps[Counts]:
+        """Like `prepare`, for quarantined changes. See ``ExchangeStore.prepare_quarantined``."""
+        with self._database.commit_lock:
+            chosen = {
+                name: quarantine.Selection(self._database, *self._dots(name), condition, senders)
+                for name, condition in conditions.items()
+            }
+            shipped = [shipment for one in chosen.values() for shipment in one.shipments()]
+
+        def steps() -> Steps[Counts]:
+            yield from self._prepare(operation, shipped, keep, Rejections(len(shipped), in_any_table=True))
+            left = self.quarantined(operation)
+            with self._database.commit_lock:
+                for name, one in chosen.items():
+                    left.setdefault(name, 0)
+                    if keep == DISCARD and not one.store.dropped:
+                        one.discard_outdated(self._pending[operation].incoming_for(one.store))
+                    else:
+                        left[name] += len(one.outdated)
+            return {name: len(one.current) + len(one.outdated) - left[name] for name, one in chosen.items()}, left
+
+        return steps()
+
+    def _begin(self, operation: str, shipped: Shipped, rejections: Rejections) -> PreparedExchange:
         with self._database.commit_lock:
             self._drop(operation)
-            pending = self._pending[operation] = PreparedExchange(source=shipped[0][0] if shipped else -1)
+            self._pending[operation] = PreparedExchange(source=shipped[0][0] if shipped else -1, rejections=rejections)
+            return self._pending[operation]
+
+    def _prepare(
+        self, operation: str, shipped: Shipped, keep: str | None, rejections: Rejections
+    ) -> Steps[list[dict[str, int]]]:
+        pending = self._begin(operation, shipped, rejections)
+        if rejections.sources:
+            shipped = [(source, quarantine.Recording(pieces, pending)) for source, pieces in shipped]
         try:
-            taken = yield from self._locked(self._validate(pending, shipped, keep), partial(_check_tables, pending))
+            while True:
+                taken = yield from self._locked(self._validate(pending, shipped, keep), partial(_check_tables, pending))
+                if not pending.rejections.found:
+                    break
+                yield from self._abort(operation, pending)
+                pending = self._begin(operation, shipped, pending.rejections.for_next_attempt())
             for store in overflowing_tables(self._database, pending):
                 yield from self._database.placement.move_steps(store)
             yield from pending.stage()
@@ -198,6 +247,8 @@ class Exchange:
             raise conflicts.to_error()
         if conflicts.reserved is not None:
             raise conflicts.reserved
+        for incoming in pending.live():
+            quarantine.leave_gaps(incoming)
         yield from check_constraints(pending, self._database.links)
         self._review_indexes(pending)
         return taken
@@ -220,6 +271,11 @@ class Exchange:
         """By table, the rows that a prepared operation replaces with writes to evicted keys, without the zeros."""
         pending = self._pending.get(operation)
         return {one.store.name: one.replaced for one in pending.live() if one.replaced} if pending else {}
+
+    def quarantined(self, operation: str) -> dict[str, int]:
+        """By table, the changes that a prepared operation sets aside, without the zeros."""
+        pending = self._pending.get(operation)
+        return {one.store.name: one.quarantined for one in pending.live() if one.quarantined} if pending else {}
 
     def finish(self, operation: str, commit: bool) -> Steps[None]:
         """Apply the rows of a prepared operation, visible all at once, or drop them. An unknown operation is ignored.

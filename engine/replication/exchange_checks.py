@@ -10,7 +10,7 @@ visible, but commit validation, which reads the newest rows, no longer finds the
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
-from itertools import repeat
+from itertools import compress, repeat
 from typing import Final
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -23,26 +23,32 @@ from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Value
 from exdbsql.engine.txn.reads import NEWEST_READS
 from exdbsql.schema.distribution.shipment import Phase, Progress, ScratchMap
+from exdbsql.schema.errors import DataError
 from exdbsql.schema.threads.steps import Steps
 
 _DISK_COST: Final = 8
 """A step has so many times fewer rows if its lookups go to disk."""
 
+Batch = tuple[int, Sequence[Key], Sequence[Row]]
+"""The number of keys that were read, and those that have rows, with the rows."""
+
 
 def check_constraints(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps[None]:
-    """Raise IntegrityError for a violation, or ConflictError for something that another commit has reserved."""
+    """Pass each violation to `pending.rejections`. Raise ConflictError for something that another commit has reserved."""
     weight = _DISK_COST if any(store.is_on_disk for store in pending.incoming) else 1
     for rows in _check_all(pending, links):
         yield rows * weight
 
 
-def _split(store: StoredTable, rows: Sequence[Row | None]) -> Iterator[Sequence[Row | None]]:
+def _split(store: StoredTable, keys: Sequence[Key], rows: Sequence[Row | None]) -> Iterator[Batch]:
     size = piece_rows() // _DISK_COST + 1 if store.is_on_disk else piece_rows()
-    return (rows[at : at + size] for at in range(0, len(rows), size))
+    for at in range(0, len(rows), size):
+        some = rows[at : at + size]
+        yield len(some), list(compress(keys[at : at + size], some)), list(filter(None, some))
 
 
-def _row_batches(incoming: Incoming) -> Iterator[Sequence[Row | None]]:
-    return (some for _, rows in incoming.batches() for some in _split(incoming.store, rows))
+def _row_batches(incoming: Incoming) -> Iterator[Batch]:
+    return (some for keys, rows in incoming.batches() for some in _split(incoming.store, keys, rows))
 
 
 def _check_all(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps[None]:
@@ -66,26 +72,35 @@ def _check_all(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps[None]
 def _check_index(pending: PreparedExchange, index: Index, incoming: Incoming) -> Steps[None]:
     store, writes = index.store, incoming.writes
     value_of = index.stored_value_of if isinstance(index, ComputedIndex) and index.is_lenient else index.verify
-    for rows in _row_batches(incoming):
-        values = list(map(value_of, filter(None, rows)))
+
+    def keeps(key: Key, value: Value) -> bool:
+        return key not in writes or ((row := writes[key]) is not None and index.value_of(row) == value)
+
+    for count, keys, rows in _row_batches(incoming):
+        wanted = {}
+        for key, row in zip(keys, rows, strict=True):
+            try:
+                value = value_of(row)
+            except DataError as error:
+                pending.rejections.add(store, key, error)
+                continue
+            if index.unique and not index.is_null(value):
+                wanted[key] = index.name, value
         if index.unique:
             reserved = pending.reservations_in(store)
-            wanted = [(index.name, value) for value in values if not index.is_null(value)]
-            may_exist = store.may_contain(index, [value for _, value in wanted])
+            may_exist = store.may_contain(index, [value for _, value in wanted.values()])
             claims: dict[tuple[str, Value], None] = {}
-            for claim, holder in zip(wanted, reserved.value_holders(wanted), strict=True):
+            for (key, claim), holder in zip(wanted.items(), reserved.value_holders([*wanted.values()]), strict=True):
                 value = claim[1]
                 if holder is not None and holder is not pending:
                     raise constraints.pending_conflict(store, constraints.index_value_text(index, value))
-                if (
-                    holder is pending
-                    or claim in claims
-                    or (may_exist and not all(map(writes.__contains__, store.lookup(index, (value,)))))
-                ):
-                    raise constraints.unique_violation(store, index, value)
-                claims[claim] = None
+                is_taken = may_exist and any(one != key and keeps(one, value) for one in store.lookup(index, (value,)))
+                if is_taken or holder is pending or claim in claims:
+                    pending.rejections.add(store, key, constraints.unique_violation(store, index, value))
+                else:
+                    claims[claim] = None
             reserved.take(pending, (), claims)
-        yield pending.advance(len(rows))
+        yield pending.advance(count)
 
 
 def _check_reference(
@@ -100,16 +115,17 @@ def _check_reference(
                 raise constraints.pending_conflict(parent, constraints.key_text(parent, key))
         made.update(zip(map(reference.parent_value, filter(None, rows)), repeat(None)))
         yield pending.advance(len(keys))
-    for count, replaced in _replaced(parents):
-        values = list(map(reference.parent_value, replaced))
+    for count, keys, replaced in _replaced(parents):
+        values = zip(map(reference.parent_value, replaced), keys, strict=True)
+        lost = [(value, key) for value, key in values if not (value in made or reference.is_null(value))]
         if reference.padded:
-            lost = (reference.normalized(value) for value in values if not (value in made or reference.is_null(value)))
-            values += [value for value in lost if not reference.parent_keys(value)]
-        gone.update((value, None) for value in values if value not in made and not reference.is_null(value))
+            normal = [(reference.normalized(value), key) for value, key in lost]
+            lost += [(value, key) for value, key in normal if not (value in made or reference.parent_keys(value))]
+        gone.update(lost)
         yield count
     yield from _check_parents_exist(pending, reference, children, parents, made, gone)
     if gone:
-        yield from _check_unreferenced(reference, children, parents, gone)
+        yield from _check_unreferenced(pending, reference, children, parents, gone)
 
 
 def _check_parents_exist(
@@ -122,23 +138,26 @@ def _check_parents_exist(
 ) -> Steps[None]:
     """Under NOT VALID, rows without a parent may exist, but their number must not grow."""
     read, changed, tolerated = reference.child_value, parents.writes, pending.new_map()
-    for count, replaced in () if reference.key.is_valid else _replaced(children):
+    for count, _, replaced in () if reference.key.is_valid else _replaced(children):
         counts = Counter(map(read, replaced))
         tolerated.update([(value, tolerated.get(value, 0) + more) for value, more in counts.items()])
         yield count
-    for rows in _row_batches(children):
-        relied = []
-        for value, count in Counter(map(read, filter(None, rows))).items():
+    for size, keys, rows in _row_batches(children):
+        relied, missing = [], set()
+        for value, count in Counter(map(read, rows)).items():
             if value in made or reference.is_null(value):
                 continue
-            found = [key for key in reference.parent_keys(value) if key not in changed]
-            if not found:
-                if value in gone or (left := tolerated.get(value, 0) - count) < 0:
-                    raise reference.missing_parent(value)
+            if found := [key for key in reference.parent_keys(value) if key not in changed]:
+                relied += found
+            elif value in gone or (left := tolerated.get(value, 0) - count) < 0:
+                missing.add(value)
+            else:
                 tolerated.update([(value, left)])
-            relied += found
+        for key, value in zip(keys, map(read, rows), strict=True) if missing else ():
+            if value in missing:
+                pending.rejections.add(reference.child, key, reference.missing_parent(value))
         _rely(pending, reference.parent, relied)
-        yield pending.advance(len(rows))
+        yield pending.advance(size)
 
 
 def _rely(pending: PreparedExchange, parent: StoredTable, keys: list[Key]) -> None:
@@ -148,16 +167,23 @@ def _rely(pending: PreparedExchange, parent: StoredTable, keys: list[Key]) -> No
     pending.reservations_in(parent).rely_on_all(pending, keys)
 
 
-def _check_unreferenced(reference: Reference, children: Incoming, parents: Incoming, gone: ScratchMap) -> Steps[None]:
-    """No new row can reference a value in `gone`, because its parent row is reserved."""
+def _check_unreferenced(
+    pending: PreparedExchange, reference: Reference, children: Incoming, parents: Incoming, gone: ScratchMap
+) -> Steps[None]:
+    """`gone` has the key of each value's parent. No new row can reference such a value, because that key is reserved."""
+
+    def reject(value: Value) -> None:
+        pending.rejections.add(reference.parent, gone.get(value, None), reference.remaining_child(value))
+
     child, read, changed = reference.child, reference.child_value, children.writes
     if reference.children is not None or reference.by_prefix is not None:
-        for count, replaced in _replaced(parents):
+        for count, _, replaced in _replaced(parents):
             for value in list(filter(gone.__contains__, map(reference.parent_value, replaced))):
                 cost = 1
                 for _, key in reference.newest_children({value: None}):
                     if key not in changed:
-                        raise reference.remaining_child(value)
+                        reject(value)
+                        break
                     cost += 1
                 yield cost
             yield count
@@ -166,7 +192,7 @@ def _check_unreferenced(reference: Reference, children: Incoming, parents: Incom
         suspects = [key for key, value in items if value in gone and key not in changed]
         for value in map(read, _newest(child, suspects)):
             if value in gone:
-                raise reference.remaining_child(value)
+                reject(value)
         yield len(items)
 
 
@@ -175,7 +201,7 @@ def reserve_replaced(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps
     for incoming in pending.live() if pending.is_large else ():
         store = incoming.store
         references = links.outgoing.get(store, ())
-        for count, rows in _replaced(incoming) if references or store.unique_indexes else ():
+        for count, _, rows in _replaced(incoming) if references or store.unique_indexes else ():
             reserved = pending.reservations_in(store)
             claims = constraints.claimed_values(store, rows)
             holders = zip(claims, reserved.value_holders(claims), strict=True)
@@ -187,12 +213,12 @@ def reserve_replaced(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps
             yield count
 
 
-def _replaced(incoming: Incoming) -> Iterator[tuple[int, Sequence[Row]]]:
-    """Yield batches of the committed rows that have incoming changes, each after the number of keys that were read."""
+def _replaced(incoming: Incoming) -> Iterator[Batch]:
+    """Yield batches of the committed rows that have incoming changes."""
     store = incoming.store
     for keys in pieces(incoming.writes if store.count() else ()):
-        for _, rows in read_slices(store, keys, partial(NEWEST_READS.get_each, store)):
-            yield from ((len(some), list(filter(None, some))) for some in _split(store, rows))
+        for part, rows in read_slices(store, keys, partial(NEWEST_READS.get_each, store)):
+            yield from _split(store, keys[part], rows)
 
 
 def _newest(store: StoredTable, keys: Iterable[Key]) -> Iterator[Row]:

@@ -21,6 +21,7 @@ from exdbsql.engine.mvcc.dots.version_vectors import KeyDots
 from exdbsql.engine.mvcc.staged_batch import Target, is_ingested, stage
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.pieces import exceeds_one_step, piece_rows, pieces, slices
+from exdbsql.engine.replication.rejections import Rejections
 from exdbsql.engine.replication.spilled_changes import Piece, SpilledChanges
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.rebuilds import RowChange, key_change, loses_key, moved_writes
@@ -55,6 +56,7 @@ class Incoming:
         needs_timestamps: whether those dots become timestamps (resolution.py). A restart may forget it.
         conflicts: the losing rows.
         replaced: the number of rows that inserts after an eviction replace without a conflict.
+        quarantined: the number of changes that are set aside. A restart forgets it.
         evicted_unheard: see missed_changes.py. A restart forgets it.
         repeated: see due_changes.py. A restart forgets it, so these changes come once more.
         size: the estimated bytes that the shipped rows take in memory.
@@ -71,6 +73,7 @@ class Incoming:
     needs_timestamps: bool = False
     conflicts: ConflictLog = field(default_factory=ConflictLog)
     replaced: int = 0
+    quarantined: int = 0
     evicted_unheard: DotSet = NO_DOTS
     repeated: dict[str, DotSet] = field(default_factory=dict)
 
@@ -200,6 +203,7 @@ class PreparedExchange:
         cost: its size in narrow rows.
         watched: the tables that its checks depend on, with their checked indexes at that time.
         disk: set once the changes of a table have spilled.
+        rejections: takes the errors of single rows.
     """
 
     incoming: dict[StoredTable, Incoming] = field(default_factory=dict)
@@ -210,6 +214,7 @@ class PreparedExchange:
     progress: Progress = field(default=Progress(Phase.MERGING))
     watched: dict[StoredTable, object] = field(default_factory=dict)
     disk: Disk | None = None
+    rejections: Rejections = field(default_factory=Rejections)
 
     @property
     def is_large(self) -> bool:

@@ -92,10 +92,13 @@ class Resolver:
 
     @cached_property
     def _columns(self) -> tuple[Sequence[str], Sequence[str], Sequence[str]]:
-        """The names of all columns, of the key columns, and of the json columns."""
-        table = self._table
-        json_columns = [column.name for column in table.columns if JSON in (column.type, column.type.element)]
-        return table.column_names, table.primary_key.columns if table.primary_key else (), json_columns
+        return column_names(self._table)
+
+
+def column_names(table: Table) -> tuple[Sequence[str], Sequence[str], Sequence[str]]:
+    """Return the names of all columns, of the key columns, and of the json columns."""
+    json_columns = tuple(column.name for column in table.columns if JSON in (column.type, column.type.element))
+    return tuple(table.column_names), table.primary_key.columns if table.primary_key else (), json_columns
 
 
 def are_separate_writes(target: Version, source: Version) -> bool:

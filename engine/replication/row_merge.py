@@ -16,6 +16,7 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
    ``strict_conflicts``, rule 4 applies instead. A blind write that wins keeps its dot, so its node can change it again.
 8. A version that T has written and lost in a restore would supersede all that T has evicted since. It returns as a
    branch (mvcc/dots/version_vectors.py), so rule 7 applies to it.
+9. To discard a quarantined change, T's version wins against it with a new dot, as under ON CONFLICT KEEP TARGET.
 
 Other commits run between the pieces. A decision to take a row stays valid because its key is reserved in the same step.
 A decision to skip one stays valid because T's knowledge only grows.
@@ -26,7 +27,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, Protocol
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.dots.conflict_log import EVICTED, MERGE, REINSERT
+from exdbsql.engine.mvcc.dots.conflict_log import DISCARD, EVICTED, MERGE, REINSERT
 from exdbsql.engine.mvcc.dots.version_vectors import (
     Dots,
     branch_from,
@@ -43,6 +44,7 @@ from exdbsql.engine.replication.merge_target import MergeTarget
 from exdbsql.engine.replication.missed_changes import evicted_unheard
 from exdbsql.engine.replication.pieces import cost_of, pieces
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
+from exdbsql.engine.replication.quarantine import Withholding
 from exdbsql.engine.replication.resolution import KEEP_SOURCE, Resolution, Resolver, Version, are_separate_writes
 from exdbsql.engine.replication.spilled_changes import Piece
 from exdbsql.engine.txn import constraints
@@ -109,6 +111,7 @@ class RowMerge:
         self._theirs = Causality(source, NO_KNOWLEDGE, self._compile)
         self._filter: str | None = None
         self._target = MergeTarget(database, pending, incoming, dots, conflicts)
+        self._withholding = Withholding(database, pending, incoming, dots)
         self._count = 0
         self._present: ScratchMap | None = None  # the keys of a complete shipment
 
@@ -132,7 +135,10 @@ class RowMerge:
             self._gain_single_dots(changes)
             size = _DISK_STEP_ROWS if self._store.is_on_disk else count + 1
             for at in range(0, count or 1, size):
-                some = changes[at : at + size]
+                some = self._withholding.remaining(changes[at : at + size], self._theirs, self._filter)
+                if self._keep == DISCARD:
+                    yield self._overrule(some)
+                    continue
                 if self._filter is not None:
                     some = self._apply_filter(some, self._filter)
                 yield max(count, self._merge(columns_of(some)) if some else 0)
@@ -243,6 +249,20 @@ class RowMerge:
                 due_changes.request_newer(incoming, others, self._filter, ours.knowledge, seen, min(counters))
         cost = cost_of(rows)
         self._pending.note_size(incoming, len(rows), cost)
+        return cost
+
+    def _overrule(self, changes: Sequence[Change]) -> int:
+        """Apply rule 9, and return the cost."""
+        keys, incoming = [change[0] for change in changes], self._incoming
+        rows = list(map(self._target.row_of, keys))
+        for change, row, mine in zip(changes, rows, incoming.dots_of(keys), strict=True):
+            self._log_conflict(
+                Version(change[1] or None, change[2:]), Version(row, (self._database.origin, 0)), DISCARD
+            )
+            incoming.settled += mine != SETTLED_HERE
+        incoming.add(Piece(keys, rows, [SETTLED_HERE] * len(keys)))
+        self._target.reserve(keys)
+        self._pending.note_size(incoming, len(rows), cost := cost_of(rows))
         return cost
 
     def _returns(self, dot: Dot, ours: Causality) -> bool:

@@ -19,6 +19,7 @@ from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.exchange_tables import ExchangeTables
 from exdbsql.common.interface import Where
 from exdbsql.engine.replication.missed_changes import replaced_warning, report_replaced
+from exdbsql.engine.replication.rejections import quarantine_warning
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import BusyError, ClusterError, NotClusterError, OperationalError
 from exdbsql.schema.model.routine_lookup import written_name
@@ -215,7 +216,22 @@ class NodeCalls:
             self._session.notice(f"WARNING: {replaced_warning(table, node, count)}")
             if node != self._node.node_id:  # the receiver has logged it
                 report_replaced(table, node, count)
-        return replace(report, travelled=_shown(report.travelled), taken=_shown(report.taken), replaced={})
+        for (table, node), count in report.quarantined.items():
+            self._session.notice(f"WARNING: {quarantine_warning(table, node, count)}")
+        return ExchangeReport(_shown(report.travelled), taken=_shown(report.taken))
+
+    def resolve_quarantined(
+        self, tables: Sequence[str] | None, senders: Sequence[int] | None, keep: str | None, where: Where
+    ) -> ExchangeReport:
+        """Retry the matching quarantined changes, or discard them if `keep` is "discard"."""
+        with self._exchanging("quarantine") as wait:
+            chosen = ExchangeTables(self._session, tables, where)
+            chosen.require("SELECT", "INSERT", "UPDATE", "DELETE")
+            predicates = chosen.predicates()
+            self._session.renew()  # the constants of the conditions may have taken a snapshot
+            report = self._node.exchange.resolve_quarantined(predicates, senders, keep, chosen.check_unchanged, wait)
+        done, kept = ({written_name(name): n for name, n in part.items()} for part in (report.resolved, report.kept))
+        return ExchangeReport(resolved=done, kept=kept)
 
     def evict(self, tables: Sequence[str], nodes: Sequence[int], where: Where = None) -> ExchangeReport:
         """Remove the matching rows that all `nodes` have received, from this node only."""

@@ -382,3 +382,10 @@ def eviction_answer(report: ExchangeReport) -> Answer:
         sum(report.evicted.values()),
         None,
     )
+
+
+def quarantine_answer(report: ExchangeReport) -> Answer:
+    """The result of QUARANTINE: for each table, the changes that have left the quarantine and the matching ones that stay."""
+    rows: list[Row] = [(table, count, report.kept[table]) for table, count in sorted(report.resolved.items())]
+    shape = _shape("QUARANTINE", "table", "rows resolved:integer", "rows kept:integer")
+    return shape, rows, sum(report.resolved.values()), None

@@ -28,7 +28,7 @@ from exdbsql.commands.maintenance_locks import await_tables
 from exdbsql.commands.no_effect import NoEffect
 from exdbsql.commands.planning.statement_cache import DdlText
 from exdbsql.commands.prepared import Deallocate, Execute, Prepare, executed_query, run_prepared
-from exdbsql.commands.show import eviction_answer, exchange_answer, show
+from exdbsql.commands.show import eviction_answer, exchange_answer, quarantine_answer, show
 from exdbsql.commands.syntax.control import (
     AccessText,
     Begin,
@@ -53,7 +53,7 @@ from exdbsql.commands.syntax.control import (
     Show,
     Truncate,
 )
-from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange
+from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange, Quarantine
 from exdbsql.commands.syntax.materialized_view_syntax import Materialize
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.ddl.index_problems import reindex
@@ -142,6 +142,10 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
             return _exchange(session, statement)
         case Evict(tables, nodes, where, parameters):
             return eviction_answer(session.cluster.evict(tables, nodes, where.texts(parameters)))
+        case Quarantine(chosen, senders, keep, where, parameters):
+            return quarantine_answer(
+                session.cluster.resolve_quarantined(chosen, senders, keep, where.texts(parameters))
+            )
         case AlterCluster():
             return alter_cluster(session, statement)
         case NoEffect():

@@ -73,7 +73,9 @@ class Shape:
         return self.kind
 
 
-_COUNTED = frozenset({"SELECT", "UPDATE", "DELETE", "MERGE", "SCATTER", "GATHER", "EVICT", "COPY", "FETCH", "MOVE"})
+_COUNTED = frozenset(
+    {"SELECT", "UPDATE", "DELETE", "MERGE", "SCATTER", "GATHER", "EVICT", "QUARANTINE", "COPY", "FETCH", "MOVE"}
+)
 
 NextPage = Callable[[], list[Row] | None]
 """Gives the next rows of a result that did not come whole, and None after the last."""

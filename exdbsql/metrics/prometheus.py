@@ -144,3 +144,7 @@ class _StatusCollector(Collector):
         add("table_resolved_conflicts_total", table.resolved_conflicts, "Rows that lost a conflict in an exchange.")
         for member, rows in table.unshipped.items():
             add("table_unshipped_rows", rows, "Changed DISTRIBUTED rows that the member lacks.", member=str(member))
+        for member, rows in table.quarantined.items():
+            add(
+                "table_quarantined_rows", rows, "The member's changes that this node has set aside.", member=str(member)
+            )

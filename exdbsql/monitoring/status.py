@@ -197,18 +197,18 @@ def _tables(database: MonitoredDatabase, user: str) -> Iterator[TableStatus]:
         identity = its_database or database.name, schema, name, store.kind.value.lower()
         place = "disk" if store.is_on_disk else "memory"
         policy = None if store.distributed is None else str(store.definition.on_conflict)
-        is_strict = store.definition.strict_conflicts
+        rules = store.definition.strict_conflicts, store.definition.on_error
         if access.allows(user, ObjectKey("table", store.name), "SELECT"):
             conflicts = database.statistics.conflicts.get(store.definition.id, 0)
             figures = store.count(), estimated_bytes(store), conflicts, unshipped.get(store.name, {})
             move = database.engine.placement.moves.get(store)
             moved = None if move is None else min(move.done, store.count())
             resolved = None if store.distributed is None else store.distributed.conflicts.total
-            yield TableStatus(*identity, *figures, place, _disk_bytes(store), moved, policy, resolved, is_strict)
+            held = () if store.distributed is None else store.distributed.conflicts.quarantine
+            senders = dict(Counter(one.sender for one in held))
+            yield TableStatus(*identity, *figures, place, _disk_bytes(store), moved, policy, resolved, *rules, senders)
         else:
-            yield TableStatus(
-                *identity, None, None, None, {}, place, None, on_conflict=policy, strict_conflicts=is_strict
-            )
+            yield TableStatus(*identity, None, None, None, {}, place, None, None, policy, None, *rules)
 
 
 def _unshipped(engine: Engine, node: ClusterNode) -> dict[tuple[str, int], int]:

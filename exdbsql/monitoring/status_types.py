@@ -1,5 +1,7 @@
 """The status of a database as plain data. `dataclasses.asdict` gives valid JSON. Times are seconds since the epoch."""
 
+from dataclasses import field
+
 from exdbsql.backup.information import ScheduleStatus
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
@@ -77,7 +79,8 @@ class TableStatus:
         moved_rows: the progress of a move to the other place, or None.
         on_conflict: the conflict policy of a DISTRIBUTED table.
         resolved_conflicts: its rows that have lost a conflict in an exchange on this node.
-        strict_conflicts: the table parameter.
+        strict_conflicts, on_error: the table parameters.
+        quarantined: the changes that this node has set aside, by the id of their sender.
     """
 
     database: str
@@ -94,6 +97,8 @@ class TableStatus:
     on_conflict: str | None = None
     resolved_conflicts: int | None = None
     strict_conflicts: bool = False
+    on_error: str = "abort"
+    quarantined: dict[int, int] = field(default_factory=dict)
 
 
 @lazy_dataclass(frozen=True)

@@ -16,10 +16,10 @@ from exdbsql.commands.declared_cursors import Declare, Fetch
 from exdbsql.commands.placeholders import placeholder_number, replace_placeholders, with_casts, without_arguments
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.prepared import Execute, Prepare
-from exdbsql.commands.show import eviction_answer, exchange_answer
+from exdbsql.commands.show import eviction_answer, exchange_answer, quarantine_answer
 from exdbsql.commands.syntax.catalog_update_syntax import read_catalog_update
 from exdbsql.commands.syntax.control import Control, CreateTableAs, Show, parse_control
-from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange
+from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange, Quarantine
 from exdbsql.commands.syntax.select_into import read_select_into
 from exdbsql.common.binary_values import binary_codec, decode_text
 from exdbsql.common.result import Shape
@@ -104,6 +104,8 @@ class Statement:
                 return from_sql(session, session.prepared[name]).shape(session)
             case Exchange():
                 return exchange_answer(self.word, ExchangeReport({}))[0]
+            case Quarantine():
+                return quarantine_answer(ExchangeReport())[0]
             case Evict():
                 return eviction_answer(ExchangeReport())[0]
         return NO_ROWS
@@ -117,7 +119,9 @@ def statements_of(sql: str) -> list[Statement]:
     return [Statement(text, at, first_word(text)) for text, at in split_statements(sql)] or [Statement("", 0, "")]
 
 
-DESCRIBED_LATE: Final = frozenset({"SHOW", "DESCRIBE", "FETCH", "EXECUTE", "EXPLAIN", "SCATTER", "GATHER", "EVICT"})
+DESCRIBED_LATE: Final = frozenset(
+    {"SHOW", "DESCRIBE", "FETCH", "EXECUTE", "EXPLAIN", "SCATTER", "GATHER", "EVICT", "QUARANTINE"}
+)
 """Utility statements that return rows."""
 
 
@@ -175,7 +179,7 @@ class ParsedStatement(Statement):
             control = read_catalog_update(self.text)
         if isinstance(control, Declare | CreateTableAs) and any(map(placeholder_number, scan(control.query))):
             plan = session.plan(control.query)
-        elif isinstance(control, Exchange | Evict) and control.where.placeholders.count:
+        elif isinstance(control, Exchange | Evict | Quarantine) and control.where.placeholders.count:
             plan = session.plan(control.where.query)
         elif control is None and not is_ddl(first_keywords(self.text)):
             plan = session.plan(self.text)

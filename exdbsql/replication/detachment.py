@@ -300,7 +300,7 @@ class KeptTables:
                     _forget_removed(old.distributed, store.distributed)
                 store.distributed.knowledge = known | old.distributed.knowledge
                 store.distributed.floor = merged(store.distributed.floor, old.distributed.floor)
-                store.distributed.conflicts.extend(old.distributed.conflicts)
+                store.distributed.conflicts.extend(old.distributed.conflicts, store.distributed.knowledge)
         engine.prune()
 
 

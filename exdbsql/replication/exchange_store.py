@@ -45,6 +45,8 @@ class ClusterExchangeStore:
         self.map_on_disk = exchange.map_on_disk
         self.progress = exchange.progress
         self.replaced = exchange.replaced
+        self.quarantined = exchange.quarantined
+        self.prepare_quarantined = exchange.prepare_quarantined
         self.free_garbage = exchange.free_garbage
         self.kept = exchange.kept
         self._exchange = exchange

@@ -31,7 +31,7 @@ T = TypeVar("T")
 SHARE: Final = 16
 """The number of pipelined statements that one client may start before the loop serves the others."""
 
-WAITS_FOR_NODES: Final = frozenset({"SCATTER", "GATHER", "EVICT"})
+WAITS_FOR_NODES: Final = frozenset({"SCATTER", "GATHER", "EVICT", "QUARANTINE"})
 _ENDS_WORK: Final = frozenset({"COMMIT", "END", "ROLLBACK", "ABORT"})
 _CHANGES_SESSION: Final = frozenset({"BEGIN", "START", "SAVEPOINT", "RELEASE", "SET", "RESET", "DEALLOCATE"})
 _MAX_UTILITY_LENGTH: Final = 200

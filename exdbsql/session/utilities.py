@@ -23,7 +23,7 @@ from exdbsql.commands.syntax.control import (
     RollbackTo,
     SetSavepoint,
 )
-from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange
+from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange, Quarantine
 from exdbsql.commands.utility import run_utility
 from exdbsql.common.result import Answer, Parameters, Shape
 from exdbsql.schema import sqlstate as states
@@ -146,7 +146,7 @@ class Utilities:
 
     def _run(self, sql: str, statement: Control | DdlText, parameters: Parameters) -> Answer:
         if parameters:
-            if not isinstance(statement, (Declare, CreateTableAs, Exchange, Evict)):
+            if not isinstance(statement, (Declare, CreateTableAs, Exchange, Evict, Quarantine)):
                 raise ProgrammingError("this statement takes no parameters", sqlstate=states.UNDEFINED_PARAMETER)
             statement = replace(statement, parameters=parameters)
         try:

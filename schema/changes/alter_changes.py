@@ -248,6 +248,7 @@ def _set_storage(dictionary: Dictionary, table: Table, action: StorageSetting) -
         message = f'index "{action.index}" for table "{table.name}" does not exist'
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT, hint=did_you_mean(action.index, indexes))
     made = replace(table, storage=action.storage or table.storage, on_conflict=action.on_conflict or table.on_conflict)
+    made = replace(made, on_error=action.on_error or table.on_error)
     if action.strict_conflicts is not None:
         made = replace(made, strict_conflicts=action.strict_conflicts)
     return dictionary if made == table else with_table(dictionary, made)

@@ -1,9 +1,9 @@
 """Reads the clauses that control PostgreSQL's physical storage.
 
-Only a table's parameters ``storage``, ``on_conflict`` and ``strict_conflicts``, which PostgreSQL lacks, are stored.
+Only the table parameters that PostgreSQL lacks are stored.
 """
 
-from typing import Final, cast, get_args
+from typing import Any, Final, get_args
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
@@ -11,12 +11,12 @@ from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model.conflict_policy import NO_POLICY, not_distributed, parse_policy
 from exdbsql.schema.model.ddl_actions import StorageSetting
-from exdbsql.schema.model.table import StorageOption
+from exdbsql.schema.model.table import ErrorAction, StorageOption
 from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.utility_reader import UtilityReader
 
-_STORED: Final = ("storage", "on_conflict", "strict_conflicts")
+_STORED: Final = ("storage", "on_conflict", "strict_conflicts", "on_error")
 _PARAMETERS: Final = (
     "fillfactor", "toast_tuple_target", "parallel_workers", "user_catalog_table", "log_autovacuum_min_duration", "oids",
     "deduplicate_items", "buffering", "fastupdate", "gin_pending_list_limit", "pages_per_range", "autosummarize",
@@ -58,15 +58,18 @@ def read_table_parameters(reader: UtilityReader) -> StorageSetting:
     token = reader.token()
     found = read_parameters(reader, further=_STORED)
     with reader.locating(token):
-        if (storage := found.get("storage")) not in (None, *get_args(StorageOption)):
-            raise ProgrammingError(
-                f'invalid value for enum option "storage": {storage}',
-                sqlstate=sqlstate.INVALID_PARAMETER_VALUE,
-                detail='Valid values are "auto", "memory", and "disk".',
-            )
+        storage = _choice(found, "storage", StorageOption, '"auto", "memory", and "disk"')
+        on_error = _choice(found, "on_error", ErrorAction, '"abort" and "quarantine"')
         policy = parse_policy(found["on_conflict"]) if "on_conflict" in found else None
         is_strict = _boolean("strict_conflicts", found["strict_conflicts"]) if "strict_conflicts" in found else None
-    return StorageSetting(storage=cast(StorageOption | None, storage), on_conflict=policy, strict_conflicts=is_strict)
+    return StorageSetting(storage=storage, on_conflict=policy, strict_conflicts=is_strict, on_error=on_error)
+
+
+def _choice(found: dict[str, str], name: str, choices: object, listed: str) -> Any:
+    if (value := found.get(name)) not in (None, *get_args(choices)):
+        message = f'invalid value for enum option "{name}": {value}'
+        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE, detail=f"Valid values are {listed}.")
+    return value
 
 
 def _boolean(name: str, value: str) -> bool:
@@ -90,6 +93,8 @@ def accept_view_parameters(reader: UtilityReader) -> StorageOption:
         raise not_distributed()
     if parameters.strict_conflicts is not None:
         raise not_distributed("strict_conflicts")
+    if parameters.on_error is not None:
+        raise not_distributed("on_error")
     return parameters.storage or "auto"
 
 
@@ -177,6 +182,7 @@ def read_table_setting(reader: UtilityReader) -> StorageSetting | None:
                 storage="auto" if "storage" in names else None,
                 on_conflict=policy,
                 strict_conflicts=False if "strict_conflicts" in names else None,
+                on_error="abort" if "on_error" in names else None,
             )
     fixed = (
         "set logged", "set unlogged", "set without cluster", "set without oids", "set access method heap",

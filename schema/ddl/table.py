@@ -99,13 +99,14 @@ def read_create_table(reader: UtilityReader, create: Token) -> CreateTable | Non
         storage=parameters.storage or "auto",
         on_conflict=parameters.on_conflict or NO_POLICY,
         strict_conflicts=bool(parameters.strict_conflicts),
+        on_error=parameters.on_error or "abort",
         partition_key=key,
     )
     if on_commit is not None:
         table = replace(table, kind=TableKind.LOCAL, on_commit=on_commit)
     if partition is not None:
-        if parameters.strict_conflicts is not None:  # it overrides the parent's
-            setting = StorageSetting(strict_conflicts=parameters.strict_conflicts)
+        if parameters.strict_conflicts is not None or parameters.on_error:  # they override the parent's
+            setting = StorageSetting(strict_conflicts=parameters.strict_conflicts, on_error=parameters.on_error)
             partition = replace(partition, actions=(*partition.actions, setting))
         return replace(partition, table=table, if_not_exists=if_not_exists, declares_kind=kind is not None)
     if clauses:
@@ -150,6 +151,7 @@ def _read_options(
             storage=later.storage or parameters.storage,
             on_conflict=later.on_conflict or parameters.on_conflict,
             strict_conflicts=parameters.strict_conflicts if later.strict_conflicts is None else later.strict_conflicts,
+            on_error=later.on_error or parameters.on_error,
         )
     _refuse_options(reader)
     token = reader.token()

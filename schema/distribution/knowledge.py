@@ -156,6 +156,11 @@ class Knowledge(Mapping[int, int]):
             return Knowledge(self.bound, everything - dots, bookmarks=self.bookmarks)
         return Knowledge(self.bound, everything, {row_filter: dots})
 
+    def without(self, dots: DotSet) -> "Knowledge":
+        """Return the knowledge that lacks some dots under `bound`. A bookmark would include them."""
+        filtered = {text: some - dots for text, some in self.filtered.items()}
+        return replace(self, gaps=self.gaps | dots, filtered=filtered, bookmarks={})
+
     def without_due(self, repeated: Mapping[str, DotSet]) -> "Knowledge":
         """Return the knowledge after some filters have brought these dots again."""
         due = {text: left for text, dots in self.due.items() if (left := dots - repeated.get(text, DotSet()))}

@@ -6,7 +6,16 @@ from typing import TypeAlias
 from exdbsql.schema.model.conflict_policy import ConflictPolicy
 from exdbsql.schema.model.partitions import Bound
 from exdbsql.schema.model.sequences import SequenceOptions
-from exdbsql.schema.model.table import Check, Column, ForeignKey, Identity, IndexDef, StorageOption, UniqueKey
+from exdbsql.schema.model.table import (
+    Check,
+    Column,
+    ErrorAction,
+    ForeignKey,
+    Identity,
+    IndexDef,
+    StorageOption,
+    UniqueKey,
+)
 from exdbsql.schema.model.triggers import Firing
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.domain_types import Domain
@@ -171,7 +180,7 @@ class DropIdentity:
 class StorageSetting:
     """An action such as ``SET STORAGE`` or ``CLUSTER ON``. The column or index must exist.
 
-    Only `storage`, `on_conflict` and `strict_conflicts` have an effect.
+    Only `storage`, `on_conflict`, `strict_conflicts` and `on_error` have an effect.
     """
 
     column: str | None = None
@@ -179,6 +188,7 @@ class StorageSetting:
     storage: StorageOption | None = None
     on_conflict: ConflictPolicy | None = None
     strict_conflicts: bool | None = None
+    on_error: ErrorAction | None = None
 
 
 @lazy_dataclass(frozen=True)

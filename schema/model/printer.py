@@ -18,6 +18,7 @@ from exdbsql.schema.model.table import (
     Check,
     Column,
     CommentKey,
+    ErrorAction,
     ForeignKey,
     IndexColumn,
     IndexDef,
@@ -54,7 +55,7 @@ def create_table_sql(table: Table, indexes: Iterable[IndexDef] = (), sequences: 
     indexes = list(indexes)
     lines += [_named_exclusion(index) for index in indexes if index.exclusion]
     body = ",\n    ".join(lines)
-    parameters = storage_clause(table.storage, table.on_conflict, table.strict_conflicts)
+    parameters = storage_clause(table.storage, table.on_conflict, table.strict_conflicts, table.on_error)
     if table.partition_key is not None:
         parameters = f" PARTITION BY {key_sql(table.partition_key)}{parameters}"
     statements = [f"CREATE {kind}TABLE {quote_name(table.name)} (\n    {body}\n){parameters}{ending};"]
@@ -74,7 +75,10 @@ def attachment_sql(table: Table) -> list[str]:
 
 
 def storage_clause(
-    storage: StorageOption, on_conflict: ConflictPolicy = NO_POLICY, strict_conflicts: bool = False
+    storage: StorageOption,
+    on_conflict: ConflictPolicy = NO_POLICY,
+    strict_conflicts: bool = False,
+    on_error: ErrorAction = "abort",
 ) -> str:
     """The WITH clause of a table's parameters, after a space. The defaults have none."""
     parameters = [] if storage == "auto" else [f"storage = {storage}"]
@@ -82,6 +86,8 @@ def storage_clause(
         parameters.append(f"on_conflict = {quote_text(str(on_conflict))}")
     if strict_conflicts:
         parameters.append("strict_conflicts = true")
+    if on_error != "abort":
+        parameters.append(f"on_error = {quote_text(on_error)}")
     return f" WITH ({', '.join(parameters)})" if parameters else ""
 
 

@@ -17,6 +17,7 @@ from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import BPCHAR, SqlType
 
+ErrorAction = Literal["abort", "quarantine"]
 StorageOption = Literal["auto", "memory", "disk"]
 
 
@@ -281,6 +282,7 @@ class Table:
         storage: where the nodes keep its rows.
         on_conflict: how an exchange resolves the conflicts of a DISTRIBUTED table.
         strict_conflicts: whether writes to evicted keys, and concurrent changes with equal rows, are conflicts.
+        on_error: what an exchange does with a row that breaks a constraint.
         partition_key: of a partitioned table, which has no rows of its own.
         partition_of: the parent and the bound of a partition.
     """
@@ -302,6 +304,7 @@ class Table:
     partition_key: PartitionKey | None = None
     partition_of: PartitionOf | None = None
     strict_conflicts: bool = False
+    on_error: ErrorAction = "abort"
 
     @property
     def is_in_partition_tree(self) -> bool:
@@ -310,8 +313,10 @@ class Table:
 
     @property
     def has_parameters(self) -> bool:
-        """Whether `storage`, `on_conflict` or `strict_conflicts` is set."""
-        return self.storage != "auto" or self.on_conflict != NO_POLICY or self.strict_conflicts
+        """Whether `storage`, `on_conflict`, `strict_conflicts` or `on_error` is set."""
+        return (
+            self.storage != "auto" or self.on_conflict != NO_POLICY or self.strict_conflicts or self.on_error != "abort"
+        )
 
     @property
     def is_temporary(self) -> bool:

@@ -102,6 +102,8 @@ def _check_policy(table: Table) -> None:
         raise not_distributed()
     if table.strict_conflicts and table.kind is not TableKind.DISTRIBUTED:
         raise not_distributed("strict_conflicts")
+    if table.on_error != "abort" and table.kind is not TableKind.DISTRIBUTED:
+        raise not_distributed("on_error")
     if (name := table.on_conflict.column) is None:
         return
     if not table.has_column(name):

@@ -28,8 +28,8 @@ _MAX_TEXT_LENGTH: Final = 16 * 1024 * 1024
 _BEGINNINGS: Final = frozenset({"select", "with", "values", "table", "(", "insert", "update", "delete", "merge"})
 _UTILITY_WORDS: Final = """
     abort alter analyze begin call checkpoint close cluster comment commit copy create deallocate declare discard do
-    drop end evict execute explain fetch gather grant listen lock notify prepare refresh reindex release reset revoke
-    rollback savepoint scatter set show start truncate vacuum
+    drop end evict execute explain fetch gather grant listen lock notify prepare quarantine refresh reindex release
+    reset revoke rollback savepoint scatter set show start truncate vacuum
 """
 _OTHER_VERBS: Final = frozenset(_UTILITY_WORDS.split())
 _DEPTH_CHANGES: Final = {"(": 1, "[": 1, "case": 1, ")": -1, "]": -1, "end": -1}

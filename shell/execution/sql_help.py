@@ -226,6 +226,12 @@ DEALLOCATE {name | ALL}""",
         """EVICT [TABLE] table [WHERE (condition)], ... RECEIVED BY [NODE] id, ...
     a matching row stays until all these nodes have durably received it""",
     ),
+    "QUARANTINE": (
+        "retry or discard the changes that exchanges have set aside on this node",
+        """QUARANTINE RETRY {table [WHERE (condition)], ... | ALL} [FROM id, ...] [ON CONFLICT KEEP {SOURCE | TARGET}]
+QUARANTINE DISCARD {table [WHERE (condition)], ... | ALL} [FROM id, ...]
+    exdb_quarantine lists them; the next exchange to its sender undoes a discarded change there""",
+    ),
     "ALTER CLUSTER": (
         "leave, join or stop the cluster, change its members, or force recovery",
         """ALTER CLUSTER DETACH                          leave the cluster to work locally

@@ -14,7 +14,18 @@ Document = dict[str, Any]
 
 SLOW_SHOWN: Final = 5
 QUERY_WIDTH: Final = 70
-_NUMBERS: Final = ("node", "rank", "applied", "rows", "memory", "conflicts", "unshipped", "failures", "duration")
+_NUMBERS: Final = (
+    "node",
+    "rank",
+    "applied",
+    "rows",
+    "memory",
+    "conflicts",
+    "unshipped",
+    "quarantined",
+    "failures",
+    "duration",
+)
 
 _PREPOSITIONS = {"scatter": "to", "gather": "from", "evict": "received by"}
 
@@ -112,6 +123,7 @@ def _member(member: Document) -> Document:
 def _tables(status: Document) -> list[Document]:
     tables, rows = status["tables"], []
     has_databases = any(table["database"] != status["database"] for table in tables)
+    has_quarantined = any(table.get("quarantined") for table in tables)
     has_unshipped = any(table["unshipped"] for table in tables)
     for table in tables:
         row = {"database": table["database"]} if has_databases else {}
@@ -126,6 +138,8 @@ def _tables(status: Document) -> list[Document]:
             row |= {"storage": _place(table), "disk": _size(table["disk_bytes"]) if table["disk_bytes"] else ""}
         if has_unshipped:
             row["unshipped"] = max(table["unshipped"].values(), default="")
+        if has_quarantined:
+            row["quarantined"] = sum(table["quarantined"].values()) or ""
         rows.append(row)
     return rows
 

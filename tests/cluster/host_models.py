@@ -124,6 +124,9 @@ class ModelStore:
                 rest = whole.changes[start:]
                 yield TableShipment(whole.table, whole.vector, rest[:1000], more=len(rest) > 1000)
 
+    def quarantined(self, operation):
+        return {}
+
     def replaced(self, operation):
         return {}
 

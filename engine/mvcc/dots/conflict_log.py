@@ -6,6 +6,8 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.dot_aliases import DotAliases
+from exdbsql.engine.mvcc.dots.quarantine import Quarantine
+from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.types.codec import pack, unpack
 
 MAX_ENTRIES: Final = 1000
@@ -16,6 +18,8 @@ REINSERT: Final = "reinsert"
 """The rule of a row that was replaced by an insert on a node that had evicted it."""
 EVICTED: Final = "evicted"
 """The rule of a row that was replaced by a change of another version, on a node that may have evicted the row."""
+DISCARD: Final = "discard"
+"""The rule of a quarantined change that a statement has discarded."""
 MERGE: Final = "merge"
 """The rule of concurrent changes that gave equal rows."""
 
@@ -63,13 +67,15 @@ class _Queue:
 class ConflictLog:
     """Losing rows and merges, each in a queue of their own. `total` counts the losing rows, also the dropped ones.
 
-    The `aliases` of the winning rows are stored with it.
+    The `aliases` of the winning rows and the `quarantine` are stored with it.
     """
 
-    __slots__ = ("_losers", "_merges", "aliases", "total")
+    __slots__ = ("_losers", "_merges", "aliases", "quarantine", "total")
 
-    def __init__(self, total: int = 0, entries: Sequence[bytes] = (), aliases: bytes = b"") -> None:
-        self.aliases = DotAliases(aliases)
+    def __init__(
+        self, total: int = 0, entries: Sequence[bytes] = (), aliases: bytes = b"", quarantine: bytes = b""
+    ) -> None:
+        self.aliases, self.quarantine = DotAliases(aliases), Quarantine(quarantine)
         self.total = total
         self._losers, self._merges = _Queue(), _Queue()
         for entry in entries:
@@ -92,8 +98,9 @@ class ConflictLog:
         (self._merges if conflict.rule == MERGE else self._losers).append(entry)
         self.total += conflict.rule != MERGE
 
-    def extend(self, other: "ConflictLog") -> None:
+    def extend(self, other: "ConflictLog", knowledge: Knowledge) -> None:
         """Add the entries of another log, unless they are here already. Recovery can repeat the commit of an exchange."""
+        self.quarantine = self.quarantine.after(other.quarantine, knowledge)
         self._merges.extend(other._merges)
         if self._losers.extend(other._losers):
             self.total += other.total
@@ -101,6 +108,8 @@ class ConflictLog:
     def to_wire(self) -> list[Any]:
         """Return the constructor's arguments, as the last fields of a record. An empty log has none."""
         entries, aliases = self._entries(), self.aliases.to_wire()
+        if self.quarantine.by_dot:  # only from feature level 4
+            return [self.total, entries, *(aliases or [b""]), self.quarantine.to_bytes()]
         return [self.total, entries, *aliases] if self.total or entries or aliases else []
 
 

@@ -70,7 +70,10 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     kind, ending = f"{statement.kind} " if statement.kind else "", ""
     if statement.on_commit is not None:
         kind, ending = "TEMPORARY ", f" ON COMMIT {statement.on_commit.value}"
-    ending = storage_clause(statement.storage, statement.on_conflict, statement.strict_conflicts) + ending
+    ending = (
+        storage_clause(statement.storage, statement.on_conflict, statement.strict_conflicts, statement.on_error)
+        + ending
+    )
     text = f"CREATE {kind}TABLE {quote_name(statement.name)} ({', '.join(parts)}){ending}"
     (made,) = parse_ddl(text, transaction.dictionary.all_types)
     assert isinstance(made, CreateTable)

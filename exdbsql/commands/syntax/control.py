@@ -51,7 +51,14 @@ from exdbsql.commands.prepared import (
     read_explain_execute,
     read_prepare,
 )
-from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange, read_evict, read_exchange
+from exdbsql.commands.syntax.exchange_syntax import (
+    Evict,
+    Exchange,
+    Quarantine,
+    read_evict,
+    read_exchange,
+    read_quarantine,
+)
 from exdbsql.commands.syntax.materialized_view_syntax import Materialize, read_create_materialized, read_refresh
 from exdbsql.common.result import Parameters
 from exdbsql.schema import sqlstate as states
@@ -66,7 +73,7 @@ from exdbsql.schema.lexer.identifiers import quote_names
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA
 from exdbsql.schema.lexer.tokens import Token, TokenKind, scan, tokenize
 from exdbsql.schema.model.conflict_policy import NO_POLICY, ConflictPolicy
-from exdbsql.schema.model.table import OnCommit, StorageOption
+from exdbsql.schema.model.table import ErrorAction, OnCommit, StorageOption
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.sql_types import INTERVAL
@@ -223,6 +230,7 @@ class CreateTableAs:
     storage: StorageOption = "auto"
     on_conflict: ConflictPolicy = NO_POLICY
     strict_conflicts: bool = False
+    on_error: ErrorAction = "abort"
 
 
 @lazy_dataclass(frozen=True)
@@ -297,6 +305,7 @@ Control = (
     | Show
     | Exchange
     | Evict
+    | Quarantine
     | AlterCluster
     | NoEffect
     | AccessText
@@ -583,6 +592,7 @@ def _create_table_as(reader: UtilityReader) -> Control | None:
         storage=storage,
         on_conflict=policy,
         strict_conflicts=bool(parameters.strict_conflicts),
+        on_error=parameters.on_error or "abort",
     )
 
 
@@ -657,6 +667,7 @@ _READERS: dict[str, Callable[[UtilityReader], Control | None]] = {
     "scatter": partial(read_exchange, push=True),
     "gather": partial(read_exchange, push=False),
     "evict": read_evict,
+    "quarantine": read_quarantine,
     "vacuum": read_vacuum,
     "analyze": read_analyze,
     "analyse": read_analyze,

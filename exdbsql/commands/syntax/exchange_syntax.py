@@ -1,8 +1,10 @@
-"""Parses SCATTER, GATHER and EVICT::
+"""Parses SCATTER, GATHER, EVICT and QUARANTINE::
 
     SCATTER [TABLE] {table, … | ALL} TO   {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
     GATHER  [TABLE] {table, … | ALL} FROM {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
     EVICT   [TABLE] table, … RECEIVED BY [NODE] 1, …
+    QUARANTINE RETRY   [TABLE] {table, … | ALL} [FROM [NODE] 1, …] [ON CONFLICT KEEP {SOURCE | TARGET}]
+    QUARANTINE DISCARD [TABLE] {table, … | ALL} [FROM [NODE] 1, …]
 
 A table is ``name [WHERE condition]``. The condition belongs to that table alone. After the last of several tables it
 could be read as belonging to all, so it needs parentheses there, unless every table has one.
@@ -60,6 +62,17 @@ class Evict:
     parameters: Any = None
 
 
+@lazy_dataclass(frozen=True)
+class Quarantine:
+    """QUARANTINE; None means all. `keep` is "discard", or that of an `Exchange` for a retry."""
+
+    tables: tuple[str, ...] | None
+    nodes: tuple[int, ...] | None
+    keep: str | None
+    where: Conditions
+    parameters: Any = None
+
+
 def read_exchange(reader: UtilityReader, *, push: bool) -> Exchange:
     """Read what follows SCATTER or GATHER."""
     reader.accept_one_of("table", "tables")
@@ -81,6 +94,16 @@ def read_evict(reader: UtilityReader) -> Evict:
     nodes = _nodes(reader)
     _refuse_where(reader)
     return Evict(tables, nodes, where)
+
+
+def read_quarantine(reader: UtilityReader) -> Quarantine:
+    """Read what follows QUARANTINE."""
+    action = reader.expect_one_of("retry", "discard")
+    reader.accept_one_of("table", "tables")
+    tables, where = (None, Conditions()) if reader.accept("all") else _tables(reader)
+    nodes = _nodes(reader) if reader.accept("from") and not reader.accept("all") else None
+    _refuse_where(reader)
+    return Quarantine(tables, nodes, _keep(reader) if action == "retry" else action, where)
 
 
 def _refuse_where(reader: UtilityReader) -> None:

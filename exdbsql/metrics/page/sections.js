@@ -120,6 +120,9 @@ function tableCells(one, defaultDatabase) {
   const unshipped = behind.map(([node, rows]) => `${number(rows)} to node\u00a0${node}`).join(", ") || "0";
   const figures = [number(one.rows), bytes(one.memory_bytes + one.disk_bytes), number(one.conflicts)];
   if (one.storage === "disk") name.push(" ", badge("", "On disk"));
+  for (const [node, rows] of Object.entries(one.quarantined)) {
+    name.push(" ", badge("warn", `${count(rows, "row")} of node ${node} quarantined`));
+  }
   if (one.moved_rows !== null) name.push(" ", badge("", `${count(one.moved_rows, "row")} moved`));
   return [name, ...figures, Object.keys(one.unshipped).length ? unshipped : ""];
 }

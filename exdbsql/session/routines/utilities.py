@@ -28,7 +28,7 @@ from exdbsql.commands.syntax.control import (
     Show,
     Truncate,
 )
-from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange
+from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange, Quarantine
 from exdbsql.commands.utility import run_utility
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.ddl.table_locks import is_concurrent
@@ -181,7 +181,7 @@ def _refuse_outside_block(statement: Control | DdlText, tag: str) -> None:
             what = "DISCARD ALL"
         case AlterCluster():
             what = "ALTER CLUSTER"
-        case Exchange() | Evict():
+        case Exchange() | Evict() | Quarantine():
             what = tag
         case _:
             return

@@ -16,7 +16,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.lexer.stored_names import split_name, without_prefixes
 from exdbsql.session.session import Session, SessionRegistry
-from exdbsql.session.system.conflict_view import conflict_rows
+from exdbsql.session.system.conflict_view import conflict_rows, quarantine_rows
 
 Rows = Iterator[dict[str, object]]
 _NO_BLOCKS: Final[dict[str, object]] = dict.fromkeys(
@@ -55,6 +55,10 @@ class StatisticsViews:
     def conflicts(self) -> Rows:
         """``exdb_conflicts``."""
         return conflict_rows(self._database.engine, self._session.path.database, self._user)
+
+    def quarantine(self) -> Rows:
+        """``exdb_quarantine``."""
+        return quarantine_rows(self._database.engine, self._session.path.database, self._user)
 
     def ddl_progress(self) -> Rows:
         """``exdb_ddl_progress()``: the running DDL of the sessions whose statements the user may see."""

@@ -33,6 +33,7 @@ def create_partition(steps: Steps, statement: CreatePartition) -> None:
         storage=parent.storage if table.storage == "auto" else table.storage,
         on_conflict=parent.on_conflict if table.on_conflict == NO_POLICY else table.on_conflict,
         strict_conflicts=parent.strict_conflicts,
+        on_error=parent.on_error,
     )
     steps.run(CreateTable(with_constraint_names(table), role=statement.role))
     for action in statement.actions:

@@ -68,11 +68,7 @@ class PartialReplicas:
         ):
             self.nodes = self.network.nodes
             for node in self.nodes:
-                node.con.execute(
-                    "CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, site int, version int)"
-                    f" WITH (storage = {self.storage}, on_conflict = '{self.policy}',"
-                    f" strict_conflicts = {self.is_strict})"
-                )
+                self.create(node)
             actions = {self.write: 30, self.ship: 40, self.evict: 8, self.sweep: 5, self.crash: 2, self.migrate: 1}
             actions[self.restore] = 5 * self.has_restores
             for action in self.rng.choices(list(actions), list(actions.values()), k=steps):
@@ -84,6 +80,12 @@ class PartialReplicas:
             self.check_equal_updates()
             self.check_change_after_eviction()
         return self.counts
+
+    def create(self, node):
+        node.con.execute(
+            "CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, site int, version int)"
+            f" WITH (storage = {self.storage}, on_conflict = '{self.policy}', strict_conflicts = {self.is_strict})"
+        )
 
     def _watched_conflicts(self, resolve):
         def watched(resolver, *versions):

@@ -1,0 +1,173 @@
+"""Keeps rejected rows out of an exchange, and resolves them later (R10 h in docs/consensus.md).
+
+If the checks of an exchange reject keys, it is merged again without their changes. That can reject the rows that depend
+on them. The last attempt passes all checks, as any other exchange does. All functions need the commit lock.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.conflict_log import DISCARD, ResolvedConflict
+from exdbsql.engine.mvcc.dots.quarantine import QuarantinedChange
+from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
+from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.replication.causality import Causality
+from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange
+from exdbsql.engine.replication.rejections import MAX_BYTES, MAX_ROWS, full_quarantine
+from exdbsql.engine.replication.resolution import column_names
+from exdbsql.engine.replication.shipments import form_of
+from exdbsql.schema.distribution.dot_set import DotSet
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.shipment import EXCLUDED, Change, Condition, ScratchMap, TableShipment
+from exdbsql.schema.errors import Error
+from exdbsql.schema.types.codec import pack, unpack_tuples
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.state import EngineState
+
+_REASON_LENGTH: Final = 1000
+
+
+class Recording:
+    """The pieces of one source, which a further attempt can read again. They spill when the exchange does."""
+
+    def __init__(self, pieces: Iterable[TableShipment], pending: PreparedExchange) -> None:
+        self._unread, self._pending = iter(pieces), pending
+        self._read: list[tuple[TableShipment, ScratchMap]] = []
+
+    def __iter__(self) -> Iterator[TableShipment]:
+        for number, (empty, kept) in enumerate(self._read):
+            yield replace(empty, changes=unpack_tuples(kept.get(number, b"")))
+        kept = {}
+        for number, piece in enumerate(self._unread):
+            kept = self._pending.new_map() if isinstance(kept, dict) else kept
+            kept.update([(number, pack(list(piece.changes)))])
+            self._read.append((replace(piece, changes=()), kept))
+            yield piece
+
+
+class Withholding:
+    """Takes the changes of rejected keys out of one source's shipment of one table."""
+
+    def __init__(self, database: "EngineState", pending: PreparedExchange, incoming: Incoming, dots: Dots) -> None:
+        self._database, self._incoming, self._dots = database, incoming, dots
+        self._rejected = pending.rejections.earlier.get(incoming.store, {})
+        self._differences = incoming.conflicts.quarantine.by_dot
+        self._waiting: dict[Key, list[QuarantinedChange]] = defaultdict(list)
+        for one in dots.conflicts.quarantine:
+            self._waiting[one.key].append(one)
+
+    def remaining(self, changes: Sequence[Change], theirs: Causality, row_filter: str | None) -> Sequence[Change]:
+        """Return the changes to merge."""
+        if not (self._rejected or self._waiting):
+            return changes
+        received = self._dots.knowledge.under(row_filter)
+        for change in changes:
+            key, row, dot = change[0], change[1] or None, change[2:]
+            for one in self._waiting.get(key, ()):
+                if one.dot[:2] != dot[:2] and theirs.replaces(dot, row, one.dot, _written(one)):
+                    self._differences.setdefault(one.dot[:2], None)
+            if key in self._rejected and dot not in received:
+                self._differences[dot[:2]] = self._entry(change, theirs, row_filter, self._rejected[key])
+        return [change for change in changes if change[0] not in self._rejected] if self._rejected else changes
+
+    def _entry(self, change: Change, theirs: Causality, row_filter: str | None, error: Error) -> QuarantinedChange:
+        store, key, row, dot = self._incoming.store, change[0], change[1], change[2:]
+        mine, own_row = self._dots.get(key), store.newest(key)
+        former = self._dots.conflicts.quarantine.by_dot.get(dot[:2])
+        return QuarantinedChange(
+            former.time_us if former else self._database.clock_us(),
+            theirs.node_id,
+            "delete" if row is None else "exclude" if row is EXCLUDED else "write",
+            key,
+            row or own_row,
+            dot,
+            mine if mine and theirs.replaces(dot, row or None, mine, own_row) else None,
+            row_filter,
+            _layout_of(self._database, store),
+            error.sqlstate,
+            ": ".join(filter(None, (error.message, error.detail)))[:_REASON_LENGTH],
+            *column_names(store.definition),
+        )
+
+
+def leave_gaps(incoming: Incoming) -> None:
+    """After all sources, keep the withheld changes from counting as received. Raises OperationalError at the limit."""
+    differences, dots = incoming.conflicts.quarantine, incoming.store.distributed
+    if dots is None or not (entries := list(differences)):
+        return
+    withheld = DotSet.of(one.dot for one in entries)
+    incoming.gained, incoming.quarantined = incoming.gained.without(withheld), len(entries)
+    incoming.repeated = {text: repeated - withheld for text, repeated in incoming.repeated.items()}
+    senders, rows, sizes = {one.sender for one in entries}, Counter[int](), Counter[int]()
+    for one in dots.conflicts.quarantine.after(differences, incoming.final_knowledge()):
+        if one.sender in senders:
+            rows[one.sender] += 1
+            sizes[one.sender] += len(pack(one.row))
+            if rows[one.sender] > MAX_ROWS or sizes[one.sender] > MAX_BYTES:
+                raise full_quarantine(incoming.store, one.reason)
+    for one in entries:  # Each exchange brings them again, and need not log them again.
+        if dots.conflicts.quarantine.by_dot.get(one.dot[:2]) == one:
+            del differences.by_dot[one.dot[:2]]
+
+
+class Selection:
+    """The entries of one table that a statement names.
+
+    Attributes:
+        current: those that fit the table.
+        outdated: those from before DDL has changed its columns. No condition selects them.
+    """
+
+    def __init__(
+        self,
+        database: "EngineState",
+        store: StoredTable,
+        dots: Dots,
+        condition: Condition | None,
+        senders: Collection[int] | None,
+    ) -> None:
+        self._database, self.store, self._dots = database, store, dots
+        self._form, layout = form_of(store, database.dictionary), _layout_of(database, store)
+        entries = [one for one in dots.conflicts.quarantine if senders is None or one.sender in senders]
+        self.current = [one for one in entries if one.layout == layout]
+        self.outdated = [one for one in entries if one.layout != layout]
+        if condition is not None:
+            self.current, self.outdated = [one for one in self.current if one.row and condition(one.row)], []
+
+    def shipments(self) -> Iterator[tuple[int, list[TableShipment]]]:
+        """Yield the current entries as shipments of their senders, who have seen only the versions that they replace."""
+        groups: dict[tuple[int, str | None, int], list[QuarantinedChange]] = defaultdict(list)
+        repeats = Counter[Key]()  # A shipment has each key once.
+        for one in self.current:
+            groups[one.sender, one.row_filter, repeats[one.key]].append(one)
+            repeats[one.key] += 1
+        for (sender, row_filter, _), entries in groups.items():
+            replaced = [one.replaces for one in entries if one.replaces and one.replaces == self._dots.get(one.key)]
+            seen = DotSet.of([*replaced, *(one.dot for one in entries)])
+            knowledge = Knowledge(seen.bound, DotSet.up_to(seen.bound) - seen, due=self._dots.knowledge.due)
+            changes: Any = [
+                (one.key, EXCLUDED if one.action == "exclude" else _written(one), *one.dot) for one in entries
+            ]
+            yield sender, [TableShipment(self.store.name, knowledge, changes, self._form, row_filter=row_filter)]
+
+    def discard_outdated(self, incoming: Incoming) -> None:
+        """Move the outdated entries to the conflict log. They stay gaps, so their senders bring them again."""
+        now, node = self._database.clock_us(), node_of(self._database.origin)
+        for one in self.outdated:
+            incoming.conflicts.quarantine.by_dot[one.dot[:2]] = None
+            names = one.columns, one.key_columns, one.json_columns
+            kept = None if one.action == "write" else one.row
+            incoming.conflicts.add(ResolvedConflict(now, DISCARD, *names, _written(one), one.sender, kept, node))
+
+
+def _layout_of(database: "EngineState", store: StoredTable) -> str:
+    """Unlike the form of a shipment, it outlasts renames and dropped constraints."""
+    return f"{database.dictionary.layouts.of(store.definition).revisions[-1]} {store.definition.key_positions}"
+
+
+def _written(entry: QuarantinedChange) -> Row | None:
+    return entry.row if entry.action == "write" else None

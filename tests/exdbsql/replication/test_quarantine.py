@@ -1,0 +1,152 @@
+"""The table parameter on_error, the view exdb_quarantine and the statement QUARANTINE. Node 0 is the hub."""
+
+import psycopg
+import pytest
+
+import exdbsql
+from exdbsql.engine.placement import settings
+from exdbsql.engine.replication import pieces
+
+from ..auth.test_login_in_cluster import serving
+from ..real_nodes import nodes
+
+SCHEMA = """
+CREATE DISTRIBUTED TABLE customer (id int PRIMARY KEY, email text CONSTRAINT u UNIQUE) WITH (on_error = 'quarantine');
+CREATE DISTRIBUTED TABLE sale (id int PRIMARY KEY, customer int REFERENCES customer);
+CREATE DISTRIBUTED TABLE line (sale int REFERENCES sale);
+"""
+SEND = "SCATTER ALL TO 0"
+HELD = [("customer", "23505"), ("sale", "23503"), ("line", "23503")]
+
+
+def run(con, script):
+    for text in script.split(";"):
+        cursor = con.execute(text)
+    return cursor.fetchall() if cursor.description else None
+
+
+def held(con):
+    return run(con, "SELECT relname, sqlstate FROM exdb_quarantine ORDER BY 2 DESC, 1 DESC")
+
+
+def sales(con):
+    return run(con, "SELECT count(*) FROM sale")[0][0]
+
+
+@pytest.fixture(params=["small", pytest.param("spilled", marks=[pytest.mark.slow, pytest.mark.rocksdb])])
+def chain(request, tmp_path, monkeypatch):
+    """The site has sent 30 sales. One is to customer 3, whose address the hub has given to customer 2."""
+    if request.param == "spilled":
+        monkeypatch.setattr(pieces, "PIECE_ROWS", 2)
+        monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", spill=1000))
+    with nodes(tmp_path, (1, 0), SCHEMA, is_disk=True) as made:
+        hub, site = made.connect(0), made.connect(1)
+        run(hub, "INSERT INTO customer VALUES (2, 'b')")
+        run(site, "INSERT INTO customer VALUES (1, 'a'), (3, 'b'); INSERT INTO sale VALUES (0, 3)")
+        run(site, f"INSERT INTO sale SELECT generate_series(1, 29), 1; INSERT INTO line VALUES (0), (1); {SEND}")
+        assert (sales(hub), held(hub)) == (29, HELD)
+        yield made, hub, site
+
+
+def test_a_site_keeps_its_quarantined_rows_until_it_has_corrected_them(chain):
+    _, hub, site = chain
+    assert "node 0 has quarantined 1 row of table customer" in site.take_notices()[0]
+    ((*entry, reason),) = run(
+        hub,
+        "SELECT node, action, key::text, row_data ->> 'email', reason FROM exdb_quarantine WHERE relname = 'customer'",
+    )
+    assert entry == [1, "write", '{"id": 3}', "b"]
+    assert "(email)=(b)" in reason
+    assert run(site, "EVICT line, sale RECEIVED BY 0") == [("line", 1, 1), ("sale", 29, 1)]
+    run(site, f"INSERT INTO sale VALUES (30, 1); {SEND}")
+    assert (sales(hub), held(hub)) == (30, HELD)
+    run(site, f"UPDATE customer SET email = 'c' WHERE id = 3; {SEND}")
+    assert (sales(hub), held(hub)) == (31, [])
+    assert site.scatter(None, [0]).total == 0
+
+
+@pytest.mark.parametrize("repair", ["DELETE FROM customer WHERE id = 2", "ALTER TABLE customer DROP CONSTRAINT u"])
+def test_a_retry_needs_no_sender_and_follows_a_restart(chain, repair):
+    made, _, _ = chain
+    made.crash(1)
+    made.crash(0)
+    made.start(0)
+    made.ready()
+    hub = made.connect(0)
+    assert run(hub, "QUARANTINE RETRY ALL") == [("customer", 0, 1), ("line", 0, 1), ("sale", 0, 1)]
+    assert run(hub, f"{repair}; QUARANTINE RETRY sale, customer FROM 5") == [("customer", 0, 0), ("sale", 0, 0)]
+    assert run(hub, "QUARANTINE RETRY ALL FROM 1") == [("customer", 1, 0), ("line", 1, 0), ("sale", 1, 0)]
+    assert (sales(hub), held(hub)) == (30, [])
+    made.start(1)
+    made.ready()
+    assert hub.gather(None, [1]).total == 0
+
+
+def test_a_discarded_change_is_logged_and_undone_on_its_sender(chain):
+    made, hub, site = chain
+    run(hub, "CREATE USER ann PASSWORD 'sesame'")
+    with (
+        serving(made.databases[0]) as service,
+        psycopg.connect(f"postgresql://ann:sesame@{service.address}/postgres") as con,
+    ):
+        assert held(con) == []
+        with pytest.raises(psycopg.errors.InsufficientPrivilege):
+            con.execute("QUARANTINE DISCARD line")
+        con.rollback()
+        run(hub, "GRANT ALL ON line TO ann")
+        for sale in (1, 0):
+            assert con.execute("QUARANTINE DISCARD line WHERE sale = %s", [sale]).fetchall() == [("line", 1 - sale, 0)]
+    run(hub, "QUARANTINE DISCARD ALL")
+    run(site, f"{SEND}; GATHER ALL FROM 0")
+    assert run(hub, "SELECT rule FROM exdb_conflicts") == [("discard",)] * 3
+    assert held(hub) == held(site) == []
+    assert run(site, "SELECT id FROM customer ORDER BY 1") == [(1,), (2,)]
+
+
+def test_the_delete_of_a_referenced_row_waits_for_its_children(chain):
+    _, hub, site = chain
+    run(site, f"INSERT INTO customer VALUES (4, 'd'); {SEND}; DELETE FROM customer WHERE id = 4")
+    run(hub, "INSERT INTO sale VALUES (40, 4); GATHER ALL FROM 1")
+    assert run(hub, "SELECT row_data ->> 'email' FROM exdb_quarantine WHERE action = 'delete'") == [("d",)]
+    assert run(hub, "DELETE FROM sale WHERE id = 40; QUARANTINE RETRY customer") == [("customer", 1, 1)]
+    assert run(hub, "SELECT id FROM customer ORDER BY 1") == [(1,), (2,)]
+
+
+def test_an_exchange_renews_the_entries_of_an_altered_table(chain):
+    _, hub, _ = chain
+    run(hub, "ALTER TABLE customer ADD note text DEFAULT 'x'")
+    assert run(hub, "QUARANTINE RETRY customer") == [("customer", 0, 1)]
+    assert run(hub, "GATHER ALL FROM 1; SELECT max(row_data ->> 'note') FROM exdb_quarantine") == [("x",)]
+    assert run(hub, "ALTER TABLE customer DROP note; QUARANTINE DISCARD customer") == [("customer", 1, 0)]
+    assert held(hub) == HELD[1:]
+
+
+@pytest.mark.parametrize(
+    ("change", "sqlstate"),
+    [
+        ("INSERT INTO sale SELECT -generate_series(1, 1000), 3", "54000"),
+        ("ALTER TABLE customer RESET (on_error)", "23505"),
+    ],
+)
+@pytest.mark.parametrize("chain", ["small"], indirect=True)
+def test_without_room_in_a_quarantine_the_exchange_fails(chain, change, sqlstate):
+    _, hub, site = chain
+    with pytest.raises(exdbsql.Error) as caught:
+        run(site, f"{change}; INSERT INTO sale VALUES (30, 1); {SEND}")
+    assert (caught.value.sqlstate, sales(hub), held(hub)) == (sqlstate, 29, HELD)
+    assert run(hub, "SELECT exdb_status()::jsonb #>> '{tables,0,quarantined,1}'") == [("1",)]
+
+
+def test_only_distributed_tables_have_the_parameter_and_partitions_inherit_it(database):
+    with database.connect() as con:
+        con.autocommit = True
+        for kind, value in (("LOCAL", "quarantine"), ("DISTRIBUTED", "skip")):
+            with pytest.raises(exdbsql.Error, match="on_error"):
+                con.execute(f"CREATE {kind} TABLE q (n int) WITH (on_error = {value})")
+        run(
+            con,
+            "CREATE DISTRIBUTED TABLE q (n int) PARTITION BY LIST (n); CREATE TABLE q1 PARTITION OF q FOR VALUES IN (1)",
+        )
+        run(con, "ALTER TABLE q SET (on_error = quarantine); CREATE TABLE q2 PARTITION OF q DEFAULT")
+        run(con, "CREATE DISTRIBUTED TABLE r WITH (on_error = quarantine) AS SELECT 1")
+    assert database.engine.dictionary.to_sql().count("on_error = 'quarantine'") == 4
