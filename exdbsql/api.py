@@ -396,7 +396,6 @@ def join_cluster(
         peer_service=replication.sql_addresses,
         sequences=ReplicatedSequences(engine.sequences),
     )
-    replication.log.is_site = params.hub_only
     node.watch_long_work(replication.log.expects_long, engine.commit_lock.locked, engine.supervisor)
     node.watch_storage(partial(storage_state, engine), partial(repairs_itself, engine))
     if staged is not None:

@@ -50,7 +50,7 @@ from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet, write_set_of
-from exdbsql.engine.txn.writes.references import check_all, check_new_orphans
+from exdbsql.engine.txn.writes.references import check_new_orphans
 from exdbsql.schema.errors import ConflictError, Error
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
@@ -161,17 +161,21 @@ def _check_deferred(database: EngineState, transaction: Transaction, catalog: Pr
     trust a foreign key that is immediate, although other DDL can make it so at any time before this commit.
     """
     began_at = transaction.snapshot if transaction.has_one_snapshot else transaction.first_snapshot
-    links, deferral, may_be_retimed = catalog.links, transaction.deferral, database.deferrable_until > began_at
+    links = catalog.links
+
+    def may_be_retimed(reference: Reference) -> bool:
+        return database.retimed_at.get(reference.child.definition.id, 0) > began_at
+
     for store, writes in changes:
         for index in store.exclusions if store.definition.id not in catalog.shared else ():
             if index.key.deferrable:
                 constraints.check_index(transaction.by_table[store], index, transaction.snapshot)
-        for one in (*links.outgoing.get(store, ()), *links.incoming.get(store, ())) if may_be_retimed else ():
-            if not (one.key.is_valid or one.child.definition.id in deferral.unvalidated):
-                check_all(transaction, [one.whole or one])
+        for one in (*links.outgoing.get(store, ()), *links.incoming.get(store, ())):
+            if not one.key.is_valid and may_be_retimed(one):  # Its new orphans cannot be told from the old ones.
+                raise definitions_conflict()
         if altered := catalog.altered.get(store.definition.id):
             for one in links.incoming.get(store, ()):
-                is_unchecked = may_be_retimed or deferral.is_deferred(one.key)
+                is_unchecked = may_be_retimed(one) or transaction.deferral.is_deferred(one.key)
                 if is_unchecked and (altered.has_other_stored_keys or _may_remove_parents(one, writes)):
                     check_new_orphans(transaction, one.whole or one, database.links.incoming.get(altered.origin, ()))
 

@@ -71,6 +71,7 @@ class SchemaOwner(Protocol):
     sequences: SequenceValues
     rebuilt_at: int
     deferrable_until: int
+    retimed_at: dict[int, int]
     altered_at: int
     origin: int
     in_cluster: bool
@@ -289,6 +290,7 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
     database.links = schema_change.links
     if database.code.has_deferrable:
         database.deferrable_until = version
+        _note_timings(database, schema_change, version)
     database.code = database.code.after(schema_change.stores, schema_change.links, schema_change.touched)
     if advances:
         database.head = (version, database.head[1])
@@ -300,6 +302,15 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
             database.on_database_removed(name)
             database.row_counts.forget(name)
     database.dictionary = made
+
+
+def _note_timings(database: SchemaOwner, schema_change: SchemaChange, version: int) -> None:
+    for table_id in schema_change.touched:
+        old, new = database.dictionary.table_by_id(table_id), schema_change.made.table_by_id(table_id)
+        if old is None or new is None:
+            database.retimed_at.pop(table_id, None)
+        elif any(key.deferrable and key not in new.foreign_keys for key in old.foreign_keys):
+            database.retimed_at[table_id] = version
 
 
 def _take_over(database: SchemaOwner, store: StoredTable) -> None:

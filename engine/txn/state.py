@@ -98,6 +98,7 @@ class EngineState:
         installing: the tables into which a large exchange is being installed.
         advance_installation: takes a step of that installation.
         state_replaced_at: the version of the last snapshot installation, or 0.
+        retimed_at: by table id, the version of the last DDL that changed or dropped a deferrable foreign key.
         deferrable_until: the version of the last DDL while any constraint was deferrable, or 0.
         rebuilt_at: the version of the last table rebuild, or 0.
         altered_at, own_ddl_at: in a cluster, the versions of the last DDL on a node-local table, and of this node's.
@@ -144,6 +145,7 @@ class EngineState:
         self.sequences = SequenceValues()
         self.sequence_log: SequenceLog | None = None
         self.rebuilt_at = self.altered_at = self.own_ddl_at = self.deferrable_until = 0
+        self.retimed_at: dict[int, int] = {}
         self.rehearsals: dict[bytes, Builds] = {}
         self.head: tuple[int, int] = (0, 0)
         self.snapshots = SnapshotRegistry()

@@ -13,7 +13,7 @@ A standalone database rehearses alone. If it is durable, the parts are records o
 
 import secrets
 from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager
 from functools import partial
 from itertools import chain
 from time import monotonic, sleep
@@ -34,7 +34,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import waivers_of
 from exdbsql.engine.txn.write_set import WriteSet, write_set_of
 from exdbsql.replication import early_data
-from exdbsql.replication.peer_builds import FAILURES, POLL_S, Announcement, AppliedLog
+from exdbsql.replication.peer_builds import FAILURES, POLL_S, Announcement, AppliedLog, log
 from exdbsql.replication.staged_rows import without_spilled_rows
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
 from exdbsql.schema.model.table import REPLICATED
@@ -226,7 +226,9 @@ def rehearsed_entry(engine: Engine, resolved: ResolvedDdl | None, rows: WriteSet
             builds.on_close.append(partial(engine.rehearsals.pop, resolved.rehearsal, None))
             engine.rehearsals[resolved.rehearsal] = builds
         rehearsal = Rehearsal(builds, engine.commit_lock, pacing=Pacing(engine))
-        with suppress(*FAILURES):
+        try:
             rehearse(engine, resolved, {table.table_id: table.rows for table in rows.tables}, rehearsal, rows)
             rehearsal.catch_up()
+        except FAILURES as error:
+            log.debug("the rehearsal of an entry failed: %s", type(error).__name__)
         yield

@@ -152,7 +152,7 @@ class Replication:
         self._recovery = InDoubtRecovery(engine, self._kept, self._prepared, storage)
         self.log = ReplicatedStateMachine(engine, node_id, self._prepared, self._kept, storage)
         self.log.bound_chunks(max_rows, max_bytes)
-        self.log.stop_serving = self.diverged
+        self.log.stop_serving, self.log.is_site = self.diverged, hub_only
         self._stages = StageSender(self.log)
         self._relay = NotificationRelay(self.log)
         self.log.broker.relay = self._relay_notifications
@@ -515,7 +515,7 @@ class Replication:
 
     def _prepare(self, token: bytes, transaction: Transaction, own_stages: int = 0) -> PreparedCommit:
         """Another staged commit can cause a false conflict, so a transaction without DDL stays open beside one."""
-        ends = len(self.log.stages.by_id) <= own_stages
+        ends = not self.log.has_stages(own_stages)
         return self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token), ends)
 
     def _complete_command(

@@ -87,7 +87,7 @@ class ReplicatedStateMachine:
     Attributes:
         starting: the storage during recovery, then None.
         level: the feature level at the applied position.
-        is_site: whether the node is ``hub_only``.
+        is_site: whether the node has started as a site.
         has_failed: whether an entry could not be applied.
         early: the rows that this node sent before committing, or None.
         broker: receives the notifications of committed transactions in log order.
@@ -125,6 +125,7 @@ class ReplicatedStateMachine:
         self.report_losses: Callable[[list[str]], None] = lambda losses: None
         self._own_commit: tuple[bytes, PreparedCommit] | None = None
         self._incoming: WeakKeyDictionary[Stage, IncomingRows] = WeakKeyDictionary()
+        self._closing_stages = 0
         self._engine = engine
         self._node_id = node_id
         self._prepared = prepared
@@ -174,7 +175,7 @@ class ReplicatedStateMachine:
                 raise DamagedStateError(error) from problem
             raise error from problem
         finally:
-            self._own_commit, engine.disk.is_applying = None, False
+            self._own_commit, self._closing_stages, engine.disk.is_applying = None, 0, False
         return outcome
 
     def _take_prepared(self, token: bytes) -> PreparedCommit | None:
@@ -237,6 +238,7 @@ class ReplicatedStateMachine:
             case [str(kind), bytes(token), bytes(ddl), bytes(data), list(outlines), bytes(stage_id), int(count)] if (
                 kind == _STAGED
             ):
+                self._closing_stages = 1
                 rows = with_room(partial(self._staged_write_set, data, outlines, stage_id, count))
                 if rows is None:
                     return discarded_conflict()
@@ -353,9 +355,9 @@ class ReplicatedStateMachine:
         add_staged_rows(write_set, outlines, stage, writes)
         return write_set
 
-    def has_stages(self) -> bool:
-        """Whether a large commit is under way."""
-        return bool(self.stages.by_id)
+    def has_stages(self, besides: int = 0) -> bool:
+        """Whether more than so many large commits are under way. One counts until its last entry has been applied."""
+        return len(self.stages.by_id) + self._closing_stages > besides
 
     def expects_long(self) -> bool:
         """Whether even a short entry may take long, because it ends a large commit or the move of a table."""

@@ -321,7 +321,7 @@ def test_a_deferred_check_outlives_the_timing_of_its_constraint(sessions, change
     run(con, f"{DEFERRED} {validity}")
     run(con, f"BEGIN; {change}")
     other.execute("ALTER TABLE d ALTER CONSTRAINT k NOT DEFERRABLE")
-    with pytest.raises(exdbsql.IntegrityError):
+    with pytest.raises(exdbsql.ConflictError if validity and "TABLE" in change else exdbsql.IntegrityError):
         con.execute("COMMIT")
 
 
@@ -347,3 +347,16 @@ def test_a_deferred_key_to_an_altered_table_ignores_children_that_others_have_de
     other.execute("DELETE FROM d")
     con.execute("COMMIT")
     assert other.execute("SELECT count(*) FROM p").fetchone() == (119,)
+
+
+@on_disk
+def test_unrelated_ddl_causes_no_check_of_earlier_orphans(sessions):
+    con, other = sessions
+    run(
+        con,
+        f"{DEFERRED}; CREATE TABLE o AS SELECT -1 AS p, 0 AS n; ALTER TABLE o ADD FOREIGN KEY (p) REFERENCES p NOT VALID",
+    )
+    run(con, "BEGIN; UPDATE o SET n = 1; ALTER TABLE o ALTER n TYPE text")
+    other.execute("CREATE TABLE unrelated (n int)")
+    con.execute("COMMIT")
+    assert other.execute("TABLE o").fetchall() == [(-1, "1")]

@@ -348,8 +348,11 @@ def test_a_site_takes_local_commits_while_it_prepares_an_entry(tmp_path, monkeyp
         con.execute(LOAD)
         assert count(made) == ROWS
 
+        has_stages = []
+
         def commit_locally(pacing):
             if pacing._database is site.engine:
+                has_stages.append(site.replication.log.has_stages())
                 threads.submit(local.execute, f"INSERT INTO l VALUES ({next(numbers)})").result(DEADLINE_S)
             pause(pacing)
 
@@ -358,3 +361,4 @@ def test_a_site_takes_local_commits_while_it_prepares_an_entry(tmp_path, monkeyp
         assert count(made) == ROWS
         assert local.execute("SELECT count(*) > 0 FROM l").fetchone() == (True,)
         assert not site.engine.rehearsals
+        assert set(has_stages) == {text.startswith("UPDATE")}
