@@ -37,8 +37,8 @@ def dump(url):
     """The script of all roles, definitions and rows. Rows are sorted, and what a new node has is not created."""
     text = subprocess.check_output(["pg_dumpall", "--dbname", url], text=True)
     text = re.sub(r"(?m)^(\\(un)?restrict .*|-- Dumped .*|CREATE (ROLE|DATABASE) exdb\b.*)\n", "", text)
-    rows = re.compile(r"(?ms)(?<= FROM stdin;\n).*?(?=^\\\.$)")
-    return rows.sub(lambda found: "".join(f"{row}\n" for row in sorted(found[0].split("\n")[:-1])), text)
+    rows = re.compile(r"(?s)(?<= FROM stdin;)(.*?)(\n\\\.\n)")
+    return rows.sub(lambda found: "\n".join(sorted(found[1].split("\n"))) + found[2], text)
 
 
 def differs(first, second, *names):
