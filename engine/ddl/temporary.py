@@ -21,7 +21,7 @@ from exdbsql.engine.txn.catalogs import (
     PrivateCatalog,
     no_temporary_tables,
 )
-from exdbsql.schema.changes.table_changes import dependent_views
+from exdbsql.schema.bound.binder import explicit_query
 from exdbsql.schema.changes.temporary_objects import (
     merged_dictionary,
     with_borrowed,
@@ -29,9 +29,7 @@ from exdbsql.schema.changes.temporary_objects import (
     with_defaults_of,
     without_borrowed,
 )
-from exdbsql.schema.changes.temporary_views import PermanentDefinitions, affected_views, without_views
-from exdbsql.schema.changes.type_rules import dependents_of
-from exdbsql.schema.changes.view_dependencies import resolver
+from exdbsql.schema.changes.temporary_views import PermanentDefinitions, affected_entries, without_views
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, temporary_name
 from exdbsql.schema.model.access import SUPERUSER
@@ -76,17 +74,18 @@ from exdbsql.schema.model.ddl_statements import (
 )
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.optional_parts import SESSION_PARTS
-from exdbsql.schema.model.parts import changed_entries, parts_of, with_entries
+from exdbsql.schema.model.parts import Entry, changed_entries, parts_of, value_of, with_entries
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.stored_calls import calls_in
-from exdbsql.schema.model.table import ForeignKey, OnCommit, View
+from exdbsql.schema.model.stored_texts import CODE_PARTS
+from exdbsql.schema.model.table import ForeignKey, OnCommit
 from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION
 from exdbsql.schema.structures.persistent_map import EMPTY_MAP
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
 
-_AdaptsViews = AlterTable | AlterType | DropType | DropExtension
+_AdaptsTexts = AlterTable | AlterType | DropType | DropExtension
 
 
 def for_temporary(statement: DdlStatement, below: Dictionary) -> DdlStatement | None:
@@ -168,7 +167,7 @@ def _changes_used_type(statement: DdlStatement, own: Dictionary) -> bool:
             return bool(own.dependents(*(("extension", bare_name(one)) for one in statement.names)))
         case _:
             return False
-    return any(dependents_of(name, own) for name in names)
+    return any(part in ("tables", "indexes") for part, _ in own.dependents(*(("type", name) for name in names)))
 
 
 def _added_foreign_keys(statement: AlterTable) -> Iterable[ForeignKey]:
@@ -197,10 +196,10 @@ def after_permanent_ddl(
     current = temporary.over(before)
     if _changes_used_type(statement, replace(current.dictionary, views=EMPTY_MAP)):
         current = _executed(transaction, current, replace(statement, role=SUPERUSER), before.dictionary)
-    elif affected_views(current.dictionary, before.dictionary, after.dictionary):
-        views = merged_dictionary(before.dictionary, current.dictionary).with_ddl(statement).views
-        own = without_views(current.dictionary, (name for name in current.dictionary.views if name not in views))
-        own = own.changed(views={name: views[name] for name in own.views})
+    elif affected_entries(current.dictionary, before.dictionary, after.dictionary):
+        own = _with_texts_of(
+            current.dictionary, merged_dictionary(before.dictionary, current.dictionary).with_ddl(statement)
+        )
         current = replace(current, base=own, dictionary=own)
     else:
         return temporary
@@ -232,22 +231,24 @@ def _executed(
         return _beside_permanent(before, statement, below)
     if isinstance(statement, AlterView | AlterTable | SetViewOptions) and statement.name in own.views:
         return _beside_permanent(before, statement, below)
-    adapted: dict[str, View] = {}
-    if isinstance(statement, DropRoutine | AlterRoutine) or (own.views and isinstance(statement, _AdaptsViews)):
-        # The routine may be a permanent one, and a view binds only beside the permanent relations that it reads.
-        views = merged_dictionary(below, own).with_ddl(statement).views
-        own = without_views(own, (name for name in own.views if name not in views))
-        adapted = {name: views[name] for name in _views_of_permanent(own)}
-    dictionary = with_borrowed(replace(own, views=own.views.without(adapted)), below, statement)
-    after = execute_privately(transaction, replace(before, dictionary=dictionary), statement)
-    own = without_borrowed(replace(after.dictionary, views=after.dictionary.views.updated(adapted)))
+    merged, has_texts = None, own.views or own.routines or own.triggers or own.policies
+    if isinstance(statement, DropRoutine | AlterRoutine) or (has_texts and isinstance(statement, _AdaptsTexts)):
+        # The routine may be a permanent one, and a text binds only beside the permanent relations that it reads.
+        merged = merged_dictionary(below, own).with_ddl(statement)
+    after = execute_privately(transaction, replace(before, dictionary=with_borrowed(own, below, statement)), statement)
+    own = without_borrowed(after.dictionary)
+    own = own if merged is None else _with_texts_of(own, merged)
     return replace(after, base=own, dictionary=own, steps=())
 
 
-def _views_of_permanent(own: Dictionary) -> set[str]:
-    """The temporary views that read a permanent relation, directly or not."""
-    read = {term[1] for term in own.references.entries if term[0] == "columns"}
-    return dependent_views(own, {name for name in read if not is_temporary_name(name)})
+def _with_texts_of(own: Dictionary, merged: Dictionary) -> Dictionary:
+    """The temporary objects with the views and the code that they have after DDL on all that the session sees."""
+    own = without_views(own, (name for name in own.views if name not in merged.views))
+    entries: list[Entry] = [(part, key) for part in ("views", *CODE_PARTS) for key in getattr(own, part)]
+    entries += [
+        ("objects", one.key) for name in own.routines for side in (own, merged) for one in side.routines.get(name, ())
+    ]
+    return own.changed(**with_entries(own, {one: value_of(merged, *one) for one in entries}))
 
 
 def _beside_permanent(before: PrivateCatalog, statement: DdlStatement, below: Dictionary) -> PrivateCatalog:
@@ -256,7 +257,7 @@ def _beside_permanent(before: PrivateCatalog, statement: DdlStatement, below: Di
     made = seen.with_ddl(statement)
     if isinstance(statement, CreateView):
         compiler().check_view(view := made.views[statement.view.name], made)
-        view = replace(view, query=resolver().resolved_query(statement.view.query, made))
+        view = replace(view, query=explicit_query(view, made))
         made = replace(made, views=made.views.set(view.name, view))
     elif isinstance(statement, AlterTable | SetViewOptions) and statement.name in made.views:
         compiler().check_view(made.views[statement.name], made)

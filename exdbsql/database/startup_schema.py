@@ -23,7 +23,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.alterations import check_expressions, single_steps
 from exdbsql.engine.disk.binding import require_rocksdb
 from exdbsql.engine.durability.seed import Seed
-from exdbsql.engine.query.definitions.date_literals import may_have_styled_dates, with_iso_dates
+from exdbsql.engine.query.bound.literals import may_have_styled_dates, with_iso_dates
 from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema import sqlstate
 from exdbsql.schema.credentials.passwords import redact

@@ -1,8 +1,7 @@
 """Applies ALTER TABLE to a dictionary, with one function for each action.
 
 The table keeps its ID. The engine, not this module, validates the existing rows. A rename also updates indexes, foreign
-keys of other tables, sequences and comments. The text of a view is not rewritten, so a column that a view names cannot
-be changed.
+keys of other tables, sequences and comments.
 """
 
 from collections.abc import Callable
@@ -10,6 +9,7 @@ from functools import partial
 from typing import Any
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes import alter_constraints, alter_identity, alter_renames
 from exdbsql.schema.changes.action_order import in_steps, in_valid_order
@@ -23,15 +23,9 @@ from exdbsql.schema.changes.alter_rules import (
 from exdbsql.schema.changes.exclusion_changes import add_exclusion
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
 from exdbsql.schema.changes.policy_changes import set_row_security
-from exdbsql.schema.changes.table_changes import release_sequences, sequence_users, with_own_sequence
+from exdbsql.schema.changes.table_changes import with_own_sequence
 from exdbsql.schema.changes.trigger_changes import require_no_constraint_trigger, set_firing
 from exdbsql.schema.changes.type_rules import in_use, require_types
-from exdbsql.schema.changes.view_dependencies import (
-    RelationChange,
-    require_no_view_uses,
-    with_adapted_views,
-    without_views_using,
-)
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.stored_names import bare_name
@@ -67,11 +61,14 @@ from exdbsql.schema.model.expressions import (
     generated_expression,
     referenced_columns,
 )
+from exdbsql.schema.model.parts import value_of, with_entries
 from exdbsql.schema.model.relation_names import TakenNames
+from exdbsql.schema.model.stored_texts import StoredText, with_texts
 from exdbsql.schema.model.table import Check, Column, IndexDef, Table, UniqueKey
 from exdbsql.schema.model.table_rules import complete_table, require_new_constraint, require_single_primary_key
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.versioning.overrides import overridable
+from exdbsql.schema.versioning.startup import in_startup_schema
 
 
 def alter_table(dictionary: Dictionary, stmt: AlterTable) -> Dictionary:
@@ -126,9 +123,7 @@ def _add_column(dictionary: Dictionary, table: Table, action: AddColumn) -> Dict
             "sequences": dictionary.sequences.set(sequence.name, numbered),
             "next_table_id": dictionary.next_table_id + 1,
         }
-    changed = with_adapted_views(
-        dictionary, with_table(dictionary, made, **parts), RelationChange(table.name, table.name)
-    )
+    changed = with_table(dictionary, made, **parts)
     for constraint in action.constraints:
         changed = _add_constraint(changed, changed.table(table.name), constraint)
     return changed
@@ -168,12 +163,6 @@ def _alter_constraint(dictionary: Dictionary, table: Table, action: AlterConstra
     return dictionary if made == table else with_table(dictionary, made)
 
 
-@overridable
-def without_sequence_defaults(dictionary: Dictionary, sequences: list[str], *, cascade: bool) -> Dictionary:
-    """The dictionary without the defaults that use these sequences. Without `cascade`, raises 2BP01."""
-    return dictionary.changed(tables=release_sequences(dictionary, sequences, cascade=cascade))
-
-
 def _drop_column(dictionary: Dictionary, table: Table, action: DropColumn) -> Dictionary:
     name = action.name
     if action.if_exists and not table.has_column(name):
@@ -182,7 +171,6 @@ def _drop_column(dictionary: Dictionary, table: Table, action: DropColumn) -> Di
     if table.on_conflict.column == name and not action.cascade:
         line = f"parameter on_conflict of table {table.name} depends on column {name}"
         raise in_use(f"column {name} of table {table.name}", [line])
-    dictionary = without_views_using(dictionary, table.name, name, cascade=action.cascade)
     for column in table.columns:
         if column.generated is not None and name in referenced_columns(column.generated) and column.name != name:
             if not action.cascade:
@@ -211,12 +199,9 @@ def _drop_column(dictionary: Dictionary, table: Table, action: DropColumn) -> Di
         on_conflict=NO_POLICY if table.on_conflict.column == name else table.on_conflict,
     )
     owned = [one.name for one in dictionary.sequences_of(table.name) if one.owned_by == (table.name, name)]
-    changed = with_table(
+    return with_table(
         dictionary, made, indexes=dictionary.indexes.without(gone), sequences=dictionary.sequences.without(owned)
     )
-    if sequence_users(changed, owned):
-        changed = without_sequence_defaults(changed, owned, cascade=action.cascade)
-    return with_adapted_views(dictionary, changed, RelationChange(table.name, table.name))
 
 
 def _require_constraint(dictionary: Dictionary, table: Table, name: str) -> None:
@@ -289,8 +274,10 @@ def _set_types(dictionary: Dictionary, table: Table, *actions: SetType) -> Dicti
     for action in actions:
         made = _with_column(made, _retyped_column(dictionary, table, action))
     require_types(made, dictionary)
-    changed = with_table(dictionary, made)
+    changed = with_typed_constants(with_table(dictionary, made), dictionary, table.name)
     for action in actions:
+        if not action.only_trims and (default := changed.tables[table.name].column(action.name).default):
+            default_expression(default, action.type)
         changed = alter_identity.with_sequence_type(changed, made, action.name)
     for child in (changed.tables[table.name], *(child for child, _ in changed.referencing(table.name))):
         complete_foreign_keys(child, changed)
@@ -301,7 +288,6 @@ def _retyped_column(dictionary: Dictionary, table: Table, action: SetType) -> Co
     column = column_of(table, action.name)
     if action.only_trims:
         return replace(column, type=action.type)
-    require_no_view_uses(dictionary, table.name, action.name)
     for other in table.columns:
         if other.generated is not None and action.name in referenced_columns(other.generated):
             raise NotSupportedError(
@@ -313,9 +299,28 @@ def _retyped_column(dictionary: Dictionary, table: Table, action: SetType) -> Co
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
     if action.using is not None:
         check_expression(action.using, table.name, table.column_names, "transform expressions")
-    if column.default is not None:
-        default_expression(column.default, action.type)
     return replace(column, type=action.type, domain=action.domain, collation=action.collation)
+
+
+@overridable
+def with_typed_constants(made: Dictionary, before: Dictionary, table: str) -> Dictionary:
+    """`made`, in which the strings in the expressions of a retyped table keep their values.
+
+    A string takes the new type of its column if the expression would otherwise be invalid.
+    """
+
+    def rewrite(old: StoredText) -> str:
+        if "'" not in old.text or in_startup_schema():
+            return old.text
+        bind = definition_binder().bind
+        text = bind(old if old.place == "index" else old._replace(owner=before.tables[table]), before).with_casts(
+            bind(old, made)
+        )
+        return old.text if text == old.text or bind(old._replace(text=text), made).error else text
+
+    entries = [("tables", table), *(("indexes", one.name) for one in made.indexes_of(table))]
+    values = {one: with_texts(one[0], value_of(made, *one), rewrite) for one in entries}
+    return replace(made, **with_entries(made, {one: new for one, new in values.items() if new != value_of(made, *one)}))
 
 
 def _set_default(dictionary: Dictionary, table: Table, action: SetDefault) -> Dictionary:

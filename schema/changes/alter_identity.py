@@ -2,7 +2,7 @@
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.alter_rules import column_of
-from exdbsql.schema.changes.table_changes import release_sequences, with_own_sequence
+from exdbsql.schema.changes.table_changes import with_own_sequence
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_actions import AddIdentity, DropIdentity, SetIdentity
 from exdbsql.schema.model.dictionary import Dictionary
@@ -69,7 +69,6 @@ def drop_identity(dictionary: Dictionary, table: Table, action: DropIdentity) ->
     if action.if_exists and column_of(table, action.name).identity is None:
         return dictionary
     dropped = identity_sequence(dictionary, table, action.name).name
-    release_sequences(dictionary, {dropped}, cascade=False)
     return dictionary.changed(
         tables=_with_identity(dictionary, table, action.name, None),
         sequences=dictionary.sequences.without((dropped,)),

@@ -8,7 +8,6 @@ from exdbsql.schema.changes.alter_rules import column_of, require_missing_column
 from exdbsql.schema.changes.comment_moves import moved_comments, renamed_comments
 from exdbsql.schema.changes.exclusion_changes import rename_exclusion
 from exdbsql.schema.changes.type_rules import require_no_such_type
-from exdbsql.schema.changes.view_dependencies import RelationChange, with_adapted_views
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import check_name
 from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint, RenameTable
@@ -37,7 +36,7 @@ def rename_table(dictionary: Dictionary, table: Table, action: RenameTable) -> D
     tables = {child.name: follow(child) for child, _ in dictionary.referencing(old)}
     tables |= {child.name: follow(child) for child in partitions_of(dictionary, table)}
     tables[new] = replace(tables.pop(old, table), name=new)
-    made = dictionary.changed(
+    return dictionary.changed(
         tables=dictionary.tables.edited(tables.items(), (old,)),
         indexes=dictionary.indexes.updated((i.name, replace(i, table=new)) for i in dictionary.indexes_of(old)),
         sequences=dictionary.sequences.updated(
@@ -45,7 +44,6 @@ def rename_table(dictionary: Dictionary, table: Table, action: RenameTable) -> D
         ),
         comments=renamed_comments(dictionary, old, new, "TABLE", "COLUMN", "CONSTRAINT"),
     )
-    return with_adapted_views(dictionary, made, RelationChange(old, new))
 
 
 def rename_column(dictionary: Dictionary, table: Table, action: RenameColumn) -> Dictionary:
@@ -56,7 +54,7 @@ def rename_column(dictionary: Dictionary, table: Table, action: RenameColumn) ->
     require_missing_column(table, new)
     tables = {child.name: _following(child, table.name, old, new) for child, _ in dictionary.referencing(table.name)}
     tables[table.name] = _renamed(tables.get(table.name, table), old, new)
-    made = dictionary.changed(
+    return dictionary.changed(
         tables=dictionary.tables.updated(tables),
         indexes=dictionary.indexes.updated(
             (index.name, _renamed_in_index(index, old, new)) for index in dictionary.indexes_of(table.name)
@@ -70,7 +68,6 @@ def rename_column(dictionary: Dictionary, table: Table, action: RenameColumn) ->
             dictionary, {CommentKey("COLUMN", table.name, old): CommentKey("COLUMN", table.name, new)}
         ),
     )
-    return with_adapted_views(dictionary, made, RelationChange(table.name, table.name, {old: new}))
 
 
 def _swapped(names: Iterable[str], old: str, new: str) -> tuple[str, ...]:

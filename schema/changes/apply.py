@@ -5,15 +5,18 @@ from typing import Any, Final
 
 from exdbsql.schema.changes import routine_changes, trigger_changes
 from exdbsql.schema.changes.alter_changes import alter_table
-from exdbsql.schema.changes.body_followers import with_resolved_bodies
 from exdbsql.schema.changes.collation_changes import with_key_rules
 from exdbsql.schema.changes.composite_changes import with_current_types
-from exdbsql.schema.changes.domain_expressions import require_only_enums, without_domain_uses
+from exdbsql.schema.changes.dependents import with_dependents
 from exdbsql.schema.changes.enum_changes import alter_domain, alter_type
 from exdbsql.schema.changes.extension_changes import EXTENSION_CHANGES
 from exdbsql.schema.changes.extension_uses import require_extensions
 from exdbsql.schema.changes.index_changes import alter_index, create_index, drop_indexes
-from exdbsql.schema.changes.materialized_views import MATERIALIZED_VIEW_CHANGES, with_materialized_views
+from exdbsql.schema.changes.materialized_views import (
+    MATERIALIZED_VIEW_CHANGES,
+    require_applicable,
+    require_ordinary_parents,
+)
 from exdbsql.schema.changes.namespace_changes import NAMESPACE_CHANGES
 from exdbsql.schema.changes.object_changes import (
     alter_sequence,
@@ -34,11 +37,11 @@ from exdbsql.schema.changes.partition_statements import partition_steps, with_fo
 from exdbsql.schema.changes.policy_changes import POLICY_CHANGES
 from exdbsql.schema.changes.privilege_changes import change_access
 from exdbsql.schema.changes.range_changes import with_multiranges, without_constructors
-from exdbsql.schema.changes.routine_followers import with_followers
 from exdbsql.schema.changes.schema_objects import OBJECT_CHANGES
 from exdbsql.schema.changes.statistics_changes import with_current_statistics
 from exdbsql.schema.changes.table_changes import create_table, drop_tables
-from exdbsql.schema.changes.view_options import set_view_options, without_dangling_defaults
+from exdbsql.schema.changes.type_rules import require_only_enums
+from exdbsql.schema.changes.view_options import set_view_options
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_statements import (
@@ -132,17 +135,16 @@ def _applied(dictionary: Dictionary, stmt: DdlStatement) -> Dictionary:
     authorize_ddl(dictionary, stmt)
     if isinstance(stmt, CreateDomain | AlterDomain):
         require_only_enums(dictionary, stmt.new if isinstance(stmt, AlterDomain) else stmt.type)
-    if type(stmt) is DropType:
-        dictionary = without_domain_uses(dictionary, stmt.names, cascade=stmt.cascade)
     if type(stmt) is DropType and dictionary.routines:
         stmt = replace(stmt, names=with_multiranges(dictionary, stmt.names))
         dictionary = without_constructors(dictionary, stmt.names, cascade=stmt.cascade)
-    made = with_materialized_views(_CHANGES[type(stmt)], dictionary, stmt)
+    require_applicable(dictionary, stmt)
+    made = _CHANGES[type(stmt)](dictionary, stmt)
     if made is dictionary:
         return made
-    made = with_resolved_bodies(dictionary, without_dangling_defaults(dictionary, made, stmt), stmt)
-    made = with_owners(dictionary, with_followers(dictionary, with_current_types(dictionary, made, stmt), stmt), stmt)
+    made = with_owners(dictionary, with_dependents(dictionary, with_current_types(dictionary, made, stmt), stmt), stmt)
     made = with_followed_partitions(dictionary, made, stmt)
     made = with_key_rules(dictionary, with_current_statistics(dictionary, made, stmt))
+    require_ordinary_parents(dictionary, made)
     require_extensions(dictionary, made)
     return made

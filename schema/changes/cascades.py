@@ -1,27 +1,22 @@
-"""Drops the columns, defaults, constraints, indexes and views that depend on a dropped type or sequence."""
+"""Drops the columns, defaults and constraints that depend on a dropped type or sequence."""
 
 from exdbsql.schema.changes.alter_changes import drop_column, with_table
-from exdbsql.schema.changes.table_changes import drop_tables, release_sequences, views_reading
-from exdbsql.schema.changes.type_rules import indexes_with_type, tables_with_type, views_with_type
+from exdbsql.schema.changes.table_changes import drop_tables
+from exdbsql.schema.changes.type_rules import tables_with_type
 from exdbsql.schema.model.ddl_statements import DropTable
 from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.partition_members import key_columns
 from exdbsql.schema.model.partition_tree import with_partitions
+from exdbsql.schema.model.references import referenced_relations
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.structures.copies import replace
 
 
 def without_uses_of_type(dictionary: Dictionary, name: str) -> Dictionary:
     """The dictionary without what needs the enum type."""
-    views = views_with_type(dictionary, name)
-    views |= views_reading(dictionary, views)
-    indexes = indexes_with_type(dictionary, name)
-    dictionary = dictionary.changed(
-        views=dictionary.views.without(views),
-        indexes=dictionary.indexes.without(indexes),
-    )
+    dictionary = dictionary.changed()  # The replay of logged text must reach the version of its writer.
     keyed = [one for one in map(dictionary.table, tables_with_type(dictionary, name)) if _is_in_key(one, name)]
     dictionary = drop_tables(
         dictionary, DropTable(tuple(one.name for one in with_partitions(dictionary, keyed)), cascade=True)
@@ -61,5 +56,11 @@ def _without_expressions_of(dictionary: Dictionary, table_name: str, name: str) 
 
 def without_defaults_from(dictionary: Dictionary, sequences: set[str]) -> Dictionary:
     """The dictionary without the defaults that take values from the sequences."""
-    tables = release_sequences(dictionary, sequences, cascade=True)
+    tables = dictionary.tables
+    for name in sorted({table for one in sequences for table in dictionary.references.keys(("name", one), "tables")}):
+        columns = tuple(
+            replace(one, default=None) if one.default and sequences & referenced_relations(one.default) else one
+            for one in tables[name].columns
+        )
+        tables = tables if columns == tables[name].columns else tables.set(name, replace(tables[name], columns=columns))
     return dictionary if tables is dictionary.tables else dictionary.changed(tables=tables)

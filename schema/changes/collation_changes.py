@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.composite_changes import refreshed
 from exdbsql.schema.changes.routine_drops import require_unused, without_uses
-from exdbsql.schema.changes.routine_uses import Use, entries_with
+from exdbsql.schema.changes.uses import Use, entries_with
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.collate_clauses import collate_clauses, declared_collations, with_clauses, with_declared

@@ -7,12 +7,13 @@ a stored type is refused.
 from collections.abc import Iterator, Mapping
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.bound.binder import checked_definition
+from exdbsql.schema.bound.refs import type_ref
 from exdbsql.schema.changes.alter_changes import drop_column
 from exdbsql.schema.changes.cascades import without_uses_of_type
 from exdbsql.schema.changes.comment_moves import moved_comments
-from exdbsql.schema.changes.routine_uses import Use, described, entries_with
 from exdbsql.schema.changes.type_rules import check_composite, in_use
-from exdbsql.schema.changes.view_dependencies import resolver, with_renamed_constants
+from exdbsql.schema.changes.uses import Use, dependency_lines, described, entries_with, spelled_uses
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model import ddl_statements as ddl
@@ -22,9 +23,8 @@ from exdbsql.schema.model.parts import value_of
 from exdbsql.schema.model.row_types import relation_of, row_type_name
 from exdbsql.schema.model.search_path import find_type
 from exdbsql.schema.model.stored_texts import texts_of
-from exdbsql.schema.model.table import Column, CommentKey, View
+from exdbsql.schema.model.table import Column, CommentKey
 from exdbsql.schema.structures.copies import replace
-from exdbsql.schema.structures.persistent_map import PersistentMap
 from exdbsql.schema.types.composite_types import Attribute, Composite
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.nested_types import (
@@ -41,7 +41,7 @@ from exdbsql.schema.types.sql_types import TEXT, SqlType
 def change_attributes(dictionary: Dictionary, old: SqlType, action: ddl.ChangeAttributes) -> Dictionary:
     """The dictionary after ADD, DROP, ALTER or RENAME ATTRIBUTE. `with_current_types` updates the type's users."""
     made, comments = with_attributes(old, action), dictionary.comments
-    for verb, name, new, _ in action.changes:
+    for verb, name, new, *_ in action.changes:
         key = CommentKey("COLUMN", old.name, name)
         if (verb == "alter" or (verb == "drop" and not action.only_drops)) and name in dict(old.attributes or ()):
             require_not_stored(dictionary, old.name)
@@ -52,15 +52,7 @@ def change_attributes(dictionary: Dictionary, old: SqlType, action: ddl.ChangeAt
     check_composite(made, dictionary)
     if made == old and comments == dictionary.comments:
         return dictionary
-    views = _with_listed_fields(dictionary, dictionary)
-    return dictionary.changed(types=dictionary.types.set(old.name, made), comments=comments, views=views)
-
-
-def _with_listed_fields(before: Dictionary, made: Dictionary) -> PersistentMap[str, View]:
-    """The views of `made`, in which ``(value).*`` is replaced by the fields that it stands for in `before`."""
-    names = sorted(before.structure.keys(("all fields", ""), "views"))
-    views = [before.views[name] for name in names if made.views.get(name) == before.views[name]]
-    return made.views.updated((v.name, replace(v, query=resolver().resolved_query(v.query, before))) for v in views)
+    return dictionary.changed(types=dictionary.types.set(old.name, made), comments=comments)
 
 
 def with_attributes(old: SqlType, action: ddl.ChangeAttributes) -> Composite:
@@ -68,7 +60,7 @@ def with_attributes(old: SqlType, action: ddl.ChangeAttributes) -> Composite:
     if not isinstance(old, Composite):
         raise ProgrammingError(f'"{old.name}" is not a composite type', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
     members = list(old.members)
-    for verb, name, new, if_exists in sorted(action.changes, key=lambda change: change.verb != "drop"):
+    for verb, name, new, if_exists, _ in sorted(action.changes, key=lambda change: change.verb != "drop"):
         names = [one.name for one in members]
         if verb != "add" and name not in names:
             if if_exists:
@@ -116,17 +108,10 @@ def with_current_types(before: Dictionary, made: Dictionary, statement: ddl.DdlS
     for name in sorted(changed):
         if _drops_field(before, statement, name):
             _require_no_constructors(before, made, name)
-        if name in renames and name not in before.types:
-            made = with_renamed_constants(made, name, renames[name], is_type=True)
-        elif name not in renames and find_type(made, name) is None:
+        if name not in renames and find_type(made, name) is None:
             made = _without_users(before, made, name, cascade=getattr(statement, "cascade", False))
         if isinstance(statement, ddl.AlterTable) and name == statement.name and name not in renames:
             _check_table_change(before, made, name)
-            if (
-                before.structure.entries.get(("type", name))
-                and before.tables[name].columns != made.tables[name].columns
-            ):
-                made = replace(made, views=_with_listed_fields(before, made))
     return replace(refreshed(before, made, sorted(changed), renames, drops_attributes(statement)), version=version)
 
 
@@ -157,7 +142,7 @@ def _require_no_constructors(before: Dictionary, made: Dictionary, name: str) ->
         value = value_of(wider, part, key)
         for text in () if value is None else texts_of(part, value):
             try:
-                resolver().called_routines(text, wider)
+                checked_definition(text, wider)
             except Error as error:
                 if error.sqlstate in (sqlstate.INVALID_TEXT_REPRESENTATION, sqlstate.CANNOT_COERCE):
                     user = described(before, Use(text.owner, text.place, text.member))
@@ -202,7 +187,8 @@ def _without_users(before: Dictionary, made: Dictionary, name: str, *, cascade: 
     if not cascade and (columns or types):
         lines = [f"column {column} of table {table}" for table, column in columns] + [f"type {t}" for t in types]
         kind = "type" if name in before.types else "table"
-        raise in_use(f"{kind} {name}", [f"{line} depends on type {name}" for line in lines])
+        texts = dependency_lines(made, {f"{kind} {name}": spelled_uses(before, type_ref(before, name))})
+        raise in_use(f"{kind} {name}", [f"{line} depends on type {name}" for line in lines] + texts)
     for table, column in columns:
         made = drop_column(made, table, column)
     for one in types:

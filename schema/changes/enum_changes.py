@@ -2,8 +2,7 @@
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.comment_moves import renamed_comments
-from exdbsql.schema.changes.composite_changes import change_attributes, refreshed, require_not_stored, with_attributes
-from exdbsql.schema.changes.label_literals import LabelLiterals
+from exdbsql.schema.changes.composite_changes import change_attributes, require_not_stored, with_attributes
 from exdbsql.schema.changes.type_rules import (
     enum_of,
     require_domain,
@@ -12,7 +11,6 @@ from exdbsql.schema.changes.type_rules import (
     type_missing,
     type_names,
 )
-from exdbsql.schema.changes.view_dependencies import with_renamed_constants
 from exdbsql.schema.errors import ConflictError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean, quote_text
 from exdbsql.schema.model.ddl_statements import (
@@ -31,7 +29,6 @@ from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.enum_types import check_labels
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType, array_of, enum_type
-from exdbsql.schema.versioning.overrides import overridable
 
 
 def alter_type(dictionary: Dictionary, stmt: AlterType) -> Dictionary:
@@ -56,16 +53,7 @@ def alter_type(dictionary: Dictionary, stmt: AlterType) -> Dictionary:
     if not isinstance(action, RenameLabel):
         return _with_type(dictionary, old, made, None)
     require_not_stored(dictionary, old.name, nested=True)
-    after = _with_type(with_renamed_literals(dictionary, old, action), old, made, action)
-    return replace(after, version=dictionary.version + 1)
-
-
-@overridable
-def with_renamed_literals(dictionary: Dictionary, enum: SqlType, action: RenameLabel) -> Dictionary:
-    """The dictionary whose expressions and queries name the new label. The type does not have it yet."""
-    with_both = _with_type(dictionary, enum, altered_type(enum, AddLabel(action.new_label)), None)
-    with_both = refreshed(dictionary, with_both, [enum.name], {}, drops=False)
-    return LabelLiterals(dictionary, with_both, enum.name, action).rewritten()
+    return _with_type(dictionary, old, made, action)
 
 
 def alter_domain(dictionary: Dictionary, stmt: AlterDomain) -> Dictionary:
@@ -133,8 +121,6 @@ def _with_type(dictionary: Dictionary, old: SqlType, made: SqlType, renamed: Ren
             default = quote_text(renamed.new_label)
         return replace(one, type=made if one.type.element is None else array_of(made), default=default)
 
-    if old.name != made.name:
-        dictionary = with_renamed_constants(dictionary, old.name, made.name, is_type=True)
     tables = [dictionary.tables[name] for name in tables_with_type(dictionary, old.name)]
     changed = [replace(one, columns=tuple(map(column, one.columns))) for one in tables]
     types = [made, made.partner] if isinstance(made, RangeType) else [made]

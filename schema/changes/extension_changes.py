@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.changes.extension_uses import (
     dependents,
     described_dependent,
@@ -11,9 +12,8 @@ from exdbsql.schema.changes.extension_uses import (
     without_dependents,
 )
 from exdbsql.schema.changes.ownership import require_schema
-from exdbsql.schema.changes.routine_uses import Use
 from exdbsql.schema.changes.type_rules import in_use, require_no_such_type
-from exdbsql.schema.changes.view_dependencies import resolver
+from exdbsql.schema.changes.uses import Use
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.extensions.manifests import Manifest, extensions
 from exdbsql.schema.lexer.stored_names import bare_name, split_name, stored_name
@@ -65,7 +65,7 @@ def _require_room(dictionary: Dictionary, manifest: Manifest, schema: str) -> No
             require_no_such_type(stored_name(split_name(schema)[0], bare_name(schema), word), taken)
     for word in manifest.functions:
         for routine in dictionary.routines.get(stored_name(split_name(schema)[0], bare_name(schema), word), ()):
-            if resolver().is_member(manifest, word, [one.type for one in routine.inputs]):
+            if definition_binder().is_member(manifest, word, [one.type for one in routine.inputs]):
                 raise duplicate_function(routine)
 
 

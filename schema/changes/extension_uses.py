@@ -8,10 +8,10 @@ from functools import partial
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.bound.binder import checked_definition, definition_binder
 from exdbsql.schema.changes.routine_drops import without_uses
-from exdbsql.schema.changes.routine_uses import Use, described, entries_with
-from exdbsql.schema.changes.view_dependencies import resolver
-from exdbsql.schema.errors import Error, ProgrammingError
+from exdbsql.schema.changes.uses import Use, described, entries_with, use_of
+from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.extensions.manifests import extensions, install_hint, listing
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, schema_of, split_name, stored_schema
 from exdbsql.schema.model import ddl_statements as ddl
@@ -24,7 +24,6 @@ from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.model.routine_lookup import support_calls, support_functions
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.stored_texts import StoredText, texts_of
-from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.structures.copies import replace
 
 _LIKE: Final = {"column": "generated", "domain": "domain default"}
@@ -43,8 +42,7 @@ def dependents(dictionary: Dictionary, name: str) -> list[Use]:
         found += [Use(*one[2:]) for one in members if one.name or _is_scalar(dictionary, one)]
         for text in texts_of(part, value):
             if own in mentioned_extensions(text.text) and _binds(dictionary, text) and not _binds(without, text):
-                is_whole = isinstance(text.owner, Routine | Trigger)
-                found.append(Use(text.owner) if is_whole else Use(text.owner, text.place, text.member))
+                found.append(use_of(text))
     return found
 
 
@@ -72,11 +70,7 @@ def _is_elsewhere(name: str, other: str) -> bool:
 
 
 def _binds(dictionary: Dictionary, text: StoredText) -> bool:
-    try:
-        resolver().called_routines(text, dictionary)
-    except Error:
-        return False
-    return True
+    return definition_binder().bind(text, dictionary).error is None
 
 
 def described_dependent(dictionary: Dictionary, use: Use) -> str:
@@ -119,7 +113,7 @@ def require_extensions(before: Dictionary, made: Dictionary) -> None:
         if any(bare_name(other) == bare_name(name) for other in made.extensions):  # The binder sees all databases.
             for text in texts_of(part, value):
                 if _binds(made, text):
-                    resolver().called_routines(text, _without(made, partial(_is_elsewhere, key)))
+                    checked_definition(text, _without(made, partial(_is_elsewhere, key)))
 
 
 def replaces_member(dictionary: Dictionary, routine: Routine) -> bool:
@@ -127,7 +121,7 @@ def replaces_member(dictionary: Dictionary, routine: Routine) -> bool:
     database, _, name = split_name(routine.name)
     installed = (dictionary.extensions.get(stored_schema(database, one.name)) for one in listing("functions", name))
     folders = [one.manifest for one in installed if one is not None and one.schema == schema_of(routine.name)]
-    return any(resolver().is_member(folder, name, [one.type for one in routine.inputs]) for folder in folders)
+    return any(definition_binder().is_member(folder, name, [one.type for one in routine.inputs]) for folder in folders)
 
 
 def duplicate_function(routine: Routine) -> ProgrammingError:

@@ -1,8 +1,4 @@
-"""Applies DDL to a dictionary that has materialized views.
-
-A materialized view is a table with a query. While another object is dropped or altered, it also appears as a view, so
-that the dependency rules of views protect its query.
-"""
+"""Applies DDL on materialized views. A materialized view is a table with a query."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -57,56 +53,20 @@ MATERIALIZED_VIEW_CHANGES: Final[dict[type[ddl.DdlStatement], _Change]] = {
 }
 
 
-def with_materialized_views(change: _Change, dictionary: Dictionary, statement: ddl.DdlStatement) -> Dictionary:
-    """The result of `change`, including its effect on materialized views."""
-    if ("materialized",) not in dictionary.structure.entries:
-        return change(dictionary, statement)
-    targets: tuple[str, ...]
-    match statement:
-        case ddl.DropTable() | ddl.DropView() | ddl.DropType() | ddl.DropSequence():
-            targets = statement.names
-        case ddl.AlterTable() | ddl.AlterView() | ddl.AlterType() | ddl.AlterSequence():
-            targets = (statement.name,)
-        case _:
-            return _checked(dictionary, change(dictionary, statement))
-    for name in targets:
-        if name in dictionary.tables and dictionary.tables[name].query is not None:
-            _require_applicable(statement, name)
-    views = _materialized_dependents(dictionary, targets)
-    before = replace(dictionary, views=dictionary.views.updated(views))
-    after = change(before, statement)
-    if after is before:
-        return dictionary
-    kept = {name: replace(after.tables[name], query=after.views[name].query) for name in views if name in after.views}
-    made = after.changed(tables=after.tables.updated(kept), views=after.views.without(views))
-    made = drop_tables(made, ddl.DropTable(tuple(name for name in views if name not in kept), cascade=True))
-    return _checked(dictionary, replace(made, version=after.version))
+def require_applicable(dictionary: Dictionary, statement: ddl.DdlStatement) -> None:
+    """Raise 42809 if a statement for ordinary tables names a materialized view."""
+    for name in statement.names if type(statement) is ddl.DropTable else ():
+        if name in dictionary.tables and dictionary.tables[name].query:
+            raise _wrong_kind(name, "table", "Use DROP MATERIALIZED VIEW to remove a materialized view.")
+    if isinstance(statement, ddl.AlterTable) and (table := dictionary.tables.get(statement.name)) and table.query:
+        for action in statement.actions:
+            if not isinstance(action, (RenameTable, RenameColumn, StorageSetting)):
+                raise _wrong_kind(table.name, "table", "The query defines the columns of a materialized view.")
 
 
-def _materialized_dependents(dictionary: Dictionary, targets: tuple[str, ...]) -> dict[str, View]:
-    """The materialized views that depend on the targets, directly or not, as views."""
-    seen, todo = set(targets), list(targets)
-    for name in todo:
-        entries = dictionary.dependents(("name", name), ("columns", name), ("type", name))
-        more = {key for part, key in entries if part in ("tables", "views", "sequences")} - seen
-        seen |= more
-        todo += more
-    tables = (dictionary.tables[name] for name in sorted(seen.difference(targets)) if name in dictionary.tables)
-    return {table.name: View(table.name, table.query) for table in tables if table.query is not None}
-
-
-def _require_applicable(statement: ddl.DdlStatement, name: str) -> None:
-    if type(statement) is ddl.DropTable:
-        raise _wrong_kind(name, "table", "Use DROP MATERIALIZED VIEW to remove a materialized view.")
-    actions = statement.actions if isinstance(statement, ddl.AlterTable) else ()
-    if not all(isinstance(action, (RenameTable, RenameColumn, StorageSetting)) for action in actions):
-        raise _wrong_kind(name, "table", "The query defines the columns of a materialized view.")
-
-
-def _checked(before: Dictionary, dictionary: Dictionary) -> Dictionary:
+def require_ordinary_parents(before: Dictionary, dictionary: Dictionary) -> None:
     """Reject foreign keys to materialized views."""
-    for _, table in changed_tables(before, dictionary):
+    for _, table in changed_tables(before, dictionary) if ("materialized",) in dictionary.structure.entries else ():
         for key in () if table is None else table.foreign_keys:
             if dictionary.tables[key.parent].query is not None:
                 raise _wrong_kind(key.parent, "table")
-    return dictionary

@@ -3,20 +3,19 @@
 from collections.abc import Mapping
 from typing import Any, Final
 
-from exdbsql.schema.changes.routine_renames import with_followed_names
+from exdbsql.schema.bound.changes import Changes
+from exdbsql.schema.bound.refs import Ref, routine_ref
+from exdbsql.schema.changes.dependents import with_changes_followed
+from exdbsql.schema.changes.routine_entries import routines_in, with_routines
 from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type
-from exdbsql.schema.lexer.identifiers import quote_name
-from exdbsql.schema.lexer.stored_names import sibling_name, split_name
+from exdbsql.schema.lexer.stored_names import in_schema, schema_of, sibling_name, split_name
 from exdbsql.schema.model.access import language_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entry_wire import key_to_wire
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
-from exdbsql.schema.model.references import references_in, replaced
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.row_types import relation_of, row_type_name
-from exdbsql.schema.model.search_path import STORED_PATH, Names
-from exdbsql.schema.model.stored_texts import with_texts
 from exdbsql.schema.model.table import Column, CommentKey, IndexDef, Sequence, Table, View
 from exdbsql.schema.model.table_rules import require_new_relation, with_constraint_names
 from exdbsql.schema.structures.copies import replace
@@ -46,11 +45,20 @@ def moved(dictionary: Dictionary, **renames: Mapping[str, str]) -> Dictionary:
         require_no_such_type(name, dictionary.types)
     for name in sorted(renames.get("type", {}).values()):
         require_new_type(name, TakenNames(taken, dictionary.types))
-    move = _Move(dictionary, renames)
+    move = _Move(renames)
     entries = sorted(_affected(dictionary, renames), key=lambda entry: (entry[0], key_to_wire(*entry)))
     new = dict(move.entry(part, key, value_of(dictionary, part, key)) for part, key in entries)
     made = dictionary.changed(**with_entries(dictionary, {**dict.fromkeys(entries), **new}))
-    return with_followed_names(dictionary, made, renames.get("relation", {}), renames.get("type", {}))
+    changes = Changes(
+        {Ref(kind, old): name for kind in ("relation", "type", "schema") for old, name in renames.get(kind, {}).items()}
+    )
+    routines = {
+        one: replace(one, name=in_schema(move.name(schema_of(one.name), "schema"), one.name))
+        for one in routines_in(dictionary, renames.get("schema", ()))
+    }
+    changes.renamed |= {routine_ref(old): one.name for old, one in routines.items()}
+    changes.overloaded = {one.name for one in routines.values()}
+    return with_changes_followed(dictionary, with_routines(made, routines) if routines else made, changes)
 
 
 def _affected(dictionary: Dictionary, renames: Mapping[str, Mapping[str, str]]) -> set[Entry]:
@@ -66,8 +74,7 @@ def _affected(dictionary: Dictionary, renames: Mapping[str, Mapping[str, str]]) 
 
 
 class _Move:
-    def __init__(self, dictionary: Dictionary, renames: Mapping[str, Mapping[str, str]]) -> None:
-        self._dictionary = dictionary
+    def __init__(self, renames: Mapping[str, Mapping[str, str]]) -> None:
         self._renames = {"type": {}, "schema": {}, "database": {}, "relation": {}, "extension": {}, **renames}
 
     def name(self, name: str, kind: str = "relation") -> str:
@@ -98,10 +105,6 @@ class _Move:
                 key = value.name
         return (part, key), value
 
-    def _text(self, owner: str, text: str | None) -> Any:
-        names = Names(self._dictionary, STORED_PATH._replace(database=split_name(owner)[0]))
-        return text and with_moved_names(text, names, self._renames["relation"], self._renames["type"])
-
     def type(self, one: SqlType) -> SqlType:
         if not is_user_defined(one.element or one):
             return one
@@ -111,51 +114,32 @@ class _Move:
             one = replace(one, partner_name=self.name(one.partner_name, "type"))
         is_row_type = isinstance(one, Composite) and one.source != "type"
         name = row_type_name(self.name(relation_of(one.name))) if is_row_type else self.name(one.name, "type")
-        made: SqlType = with_texts("types", one, lambda stored: self._text(one.name, stored.text))
-        return replace(with_parts(made, self.type), name=name)
+        return replace(with_parts(one, self.type), name=name)
 
-    def _column(self, table: str, one: Column) -> Column:
-        default, generated = self._text(table, one.default), self._text(table, one.generated)
+    def _column(self, one: Column) -> Column:
         base, domain = base_and_domain(self.type(one.domain or one.type))
-        return replace(one, type=base, domain=domain, default=default, generated=generated)
+        return replace(one, type=base, domain=domain)
 
     def table(self, one: Table) -> Table:
         made = replace(
             one,
             name=self.name(one.name),
-            columns=tuple(self._column(one.name, column) for column in one.columns),
-            query=self._text(one.name, one.query),
-            checks=tuple(replace(check, expression=self._text(one.name, check.expression)) for check in one.checks),
+            columns=tuple(map(self._column, one.columns)),
             foreign_keys=tuple(replace(key, parent=self.name(key.parent)) for key in one.foreign_keys),
-            partition_key=one.partition_key and one.partition_key.rewritten(lambda text: self._text(one.name, text)),
             partition_of=one.partition_of and one.partition_of._replace(parent=self.name(one.partition_of.parent)),
         )
         return one if made == one else with_constraint_names(made)
 
     def index(self, one: IndexDef) -> IndexDef:
-        parts = tuple(replace(part, expression=self._text(one.name, part.expression)) for part in one.columns)
-        where = self._text(one.name, one.where)
-        return replace(one, name=self.name(one.name), table=self.name(one.table), columns=parts, where=where)
+        return replace(one, name=self.name(one.name), table=self.name(one.table))
 
     def sequence(self, one: Sequence) -> Sequence:
         owner = one.owned_by and (self.name(one.owned_by[0]), one.owned_by[1])
         return replace(one, name=self.name(one.name), owned_by=owner)
 
     def view(self, one: View) -> View:
-        defaults = tuple((column, self._text(one.name, text)) for column, text in one.defaults)
-        return replace(one, name=self.name(one.name), query=self._text(one.name, one.query), defaults=defaults)
+        return replace(one, name=self.name(one.name))
 
     def comment(self, key: CommentKey) -> CommentKey:
         name = self.name(key.name, "type" if key.name in self._renames["type"] else key.kind.lower())
         return replace(key, name=name, part=sibling_name(name, key.part) if key.kind == "CONSTRAINT" else key.part)
-
-
-def with_moved_names(text: str, names: Names, relations: Mapping[str, str], types: Mapping[str, str]) -> str:
-    """A stored expression or query after objects have got other stored names. `names` are those of its database."""
-    edits = {}
-    for one in (found for found in references_in(text) if found.kind != "routine"):
-        stored = names.relation(one.parts[-2:]) if one.kind == "qualifier" else names.referenced(one)
-        if new := (types if one.kind == "type" and stored in names.dictionary.types else relations).get(stored):
-            qualifier = ".".join(map(quote_name, split_name(new)[1:]))
-            edits[one.start, one.end] = qualifier if one.kind == "qualifier" else one.pointing_at(new)
-    return replaced(text, edits)

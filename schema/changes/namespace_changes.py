@@ -9,8 +9,6 @@ from exdbsql.schema.changes.moves import moved
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
 from exdbsql.schema.changes.routine_drops import without_routines
 from exdbsql.schema.changes.routine_entries import routines_in
-from exdbsql.schema.changes.routine_renames import with_renamed_routines
-from exdbsql.schema.changes.schema_constants import with_renamed_constants
 from exdbsql.schema.changes.schema_objects import with_moved_objects
 from exdbsql.schema.changes.type_rules import type_missing
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
@@ -19,9 +17,9 @@ from exdbsql.schema.lexer.stored_names import (
     SEPARATOR,
     SYSTEM_SCHEMAS,
     bare_name,
+    in_schema,
     schema_of,
     split_name,
-    stored_name,
     stored_schema,
 )
 from exdbsql.schema.model import ddl_statements as ddl
@@ -66,12 +64,7 @@ def _create_schema(dictionary: Dictionary, statement: ddl.CreateSchema) -> Dicti
 def _rename_schema(dictionary: Dictionary, statement: ddl.AlterSchema) -> Dictionary:
     dictionary.access.require_owner(statement.role, require_schema(dictionary, statement.name))
     _require_new_schema(dictionary, statement.new_name, statement.role)
-    made = _with_schemas_renamed(dictionary, {statement.name: statement.new_name}, {})
-    return with_renamed_constants(made, statement.name, statement.new_name) if statement.keeps_oids else made
-
-
-def _in_schema(schema: str, name: str) -> str:
-    return stored_name(split_name(schema)[0], bare_name(schema), bare_name(name))
+    return _with_schemas_renamed(dictionary, {statement.name: statement.new_name}, {})
 
 
 def _with_indexes(dictionary: Dictionary, key: ObjectKey) -> list[str]:
@@ -81,12 +74,10 @@ def _with_indexes(dictionary: Dictionary, key: ObjectKey) -> list[str]:
 
 
 def _with_schemas_renamed(dictionary: Dictionary, schemas: dict[str, str], databases: dict[str, str]) -> Dictionary:
-    routines = {one: _in_schema(schemas[schema_of(one.name)], one.name) for one in routines_in(dictionary, schemas)}
-    dictionary = with_renamed_routines(dictionary, routines) if routines else dictionary
     dictionary = with_moved_objects(dictionary, schemas)
     members = members_of(dictionary, schemas)
     relations, types = (
-        {name: _in_schema(schemas[schema_of(name)], name) for name in names if schema_of(name) in schemas}
+        {name: in_schema(schemas[schema_of(name)], name) for name in names if schema_of(name) in schemas}
         for names in (
             [name for key in members if key.kind != "type" for name in _with_indexes(dictionary, key)],
             [key.name for key in members if key.kind == "type"],
@@ -174,9 +165,9 @@ def _set_schema(dictionary: Dictionary, statement: ddl.SetSchema) -> Dictionary:
     if schema_of(name) == schema:
         return dictionary
     if key.kind == "type":
-        return moved(dictionary, type={name: _in_schema(schema, name)})
+        return moved(dictionary, type={name: in_schema(schema, name)})
     names = _with_indexes(dictionary, key) + [sequence.name for sequence in dictionary.sequences_of(name)]
-    return moved(dictionary, relation={one: _in_schema(schema, one) for one in names if schema_of(one) != schema})
+    return moved(dictionary, relation={one: in_schema(schema, one) for one in names if schema_of(one) != schema})
 
 
 def moved_types(types: Mapping[str, SqlType], statement: ddl.SetSchema | ddl.AlterSchema) -> dict[str, SqlType]:
@@ -185,7 +176,7 @@ def moved_types(types: Mapping[str, SqlType], statement: ddl.SetSchema | ddl.Alt
         names, schema = types.keys() & {statement.name}, statement.schema
     else:
         names, schema = {name for name in types if schema_of(name) == statement.name}, statement.new_name
-    return {_in_schema(schema, name): replace(types[name], name=_in_schema(schema, name)) for name in names}
+    return {in_schema(schema, name): replace(types[name], name=in_schema(schema, name)) for name in names}
 
 
 def _moved_object(dictionary: Dictionary, statement: ddl.SetSchema) -> ObjectKey | None:

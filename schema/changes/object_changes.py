@@ -7,17 +7,15 @@ from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.cascades import without_defaults_from, without_uses_of_type
 from exdbsql.schema.changes.object_renames import rename_sequence
 from exdbsql.schema.changes.range_changes import with_range_members
-from exdbsql.schema.changes.table_changes import dependent_views, release_sequences, views_reading
+from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.changes.type_rules import (
     check_composite,
     require_domain,
     require_new_type,
     require_no_such_type,
-    require_unused,
     type_missing,
     type_names,
 )
-from exdbsql.schema.changes.view_dependencies import with_replaced_view, without_views_naming
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.model.ddl_statements import (
@@ -69,8 +67,6 @@ def drop_types(dictionary: Dictionary, stmt: DropType) -> Dictionary:
             require_domain(name, dictionary.types)
         if stmt.cascade:
             dictionary = without_uses_of_type(dictionary, name)
-        else:
-            require_unused(name, dictionary)
     return dictionary.changed(types=dictionary.types.without(gone))
 
 
@@ -129,10 +125,8 @@ def drop_sequences(dictionary: Dictionary, stmt: DropSequence) -> Dictionary:
             table, column = dictionary.sequences[name].owned_by or ("", "")
             message = f"cannot drop sequence {name} because column {column} of table {table} requires it"
             raise ProgrammingError(message, sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST)
-        dictionary = without_views_naming(dictionary, name, cascade=stmt.cascade)
     if stmt.cascade:
         dictionary = without_defaults_from(dictionary, gone)
-    release_sequences(dictionary, gone, cascade=False)
     return dictionary.changed(sequences=dictionary.sequences.without(gone)) if gone else dictionary
 
 
@@ -155,20 +149,14 @@ def create_view(dictionary: Dictionary, stmt: CreateView) -> Dictionary:
         message = f"view {name} would read itself through another view"
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
     view = replace(stmt.view, defaults=dictionary.views.get(name, stmt.view).defaults)
-    made = dictionary.changed(views=dictionary.views.set(name, view))
-    return with_replaced_view(dictionary, made, name) if name in dictionary.views else made
+    return dictionary.changed(views=dictionary.views.set(name, view))
 
 
 def drop_views(dictionary: Dictionary, stmt: DropView) -> Dictionary:
-    """The dictionary without the views, which no other may read unless CASCADE says so."""
+    """The dictionary without the views."""
     gone = {name for name in stmt.names if name in dictionary.views}
     _require_known(dictionary, set(stmt.names) - gone, "view", dictionary.views, stmt.if_exists)
-    readers = dependent_views(dictionary, gone) - gone
-    if readers and not stmt.cascade:
-        message = f"cannot drop view {', '.join(sorted(gone))} because other objects depend on it"
-        detail = "\n".join(f"view {name} depends on it" for name in sorted(readers))
-        raise ProgrammingError(message, sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST, detail=detail)
-    return dictionary.changed(views=dictionary.views.without(gone | readers)) if gone else dictionary
+    return dictionary.changed(views=dictionary.views.without(gone)) if gone else dictionary
 
 
 def _require_known(dictionary: Dictionary, missing: set[str], what: str, known: Iterable[str], if_exists: bool) -> None:

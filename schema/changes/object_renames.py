@@ -3,16 +3,11 @@
 from typing import Any
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.changes.alter_renames import rename_constraint
 from exdbsql.schema.changes.comment_moves import moved_comments, renamed_comments
 from exdbsql.schema.changes.exclusion_changes import rename_exclusion
 from exdbsql.schema.changes.type_rules import require_no_such_type
-from exdbsql.schema.changes.view_dependencies import (
-    RelationChange,
-    resolver,
-    with_adapted_views,
-    with_renamed_constants,
-)
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import check_name, did_you_mean
 from exdbsql.schema.model.ddl_actions import RenameConstraint
@@ -29,22 +24,18 @@ def rename_index(dictionary: Dictionary, stmt: AlterIndex) -> Dictionary:
         return rename_constraint(dictionary, table, RenameConstraint(stmt.name, stmt.new_name))
     if (index := dictionary.indexes.get(stmt.name)) is not None and index.exclusion is not None:
         return rename_exclusion(dictionary, index, stmt.new_name)
-    made = _renamed(dictionary, stmt, "INDEX")
-    return made if made is dictionary else with_renamed_constants(made, stmt.name, stmt.new_name)
+    return _renamed(dictionary, stmt, "INDEX")
 
 
 def rename_view(dictionary: Dictionary, stmt: AlterView) -> Dictionary:
-    """The dictionary with the view or its column renamed, also in the views that read it."""
+    """The dictionary with the view or its column renamed."""
     if stmt.column is not None and stmt.name in dictionary.views:
         return _rename_view_column(dictionary, dictionary.views[stmt.name], *stmt.column)
-    made = _renamed(dictionary, stmt, "VIEW")
-    if made is dictionary:
-        return made
-    return with_adapted_views(dictionary, made, RelationChange(stmt.name, stmt.new_name))
+    return _renamed(dictionary, stmt, "VIEW")
 
 
 def _rename_view_column(dictionary: Dictionary, view: View, old: str, new: str) -> Dictionary:
-    names = resolver().column_names(view.name, dictionary)
+    names = definition_binder().column_names(view.name, dictionary)
     if old not in names:
         raise ProgrammingError(f'column "{old}" does not exist', sqlstate=sqlstate.UNDEFINED_COLUMN)
     if new in names:
@@ -53,16 +44,12 @@ def _rename_view_column(dictionary: Dictionary, view: View, old: str, new: str) 
     defaults = tuple(sorted((new if name == old else name, text) for name, text in view.defaults))
     renamed = replace(view, columns=tuple(new if name == old else name for name in names), defaults=defaults)
     comments = moved_comments(dictionary, {CommentKey("COLUMN", view.name, old): CommentKey("COLUMN", view.name, new)})
-    made = dictionary.changed(views=dictionary.views.set(view.name, renamed), comments=comments)
-    return with_adapted_views(dictionary, made, RelationChange(view.name, view.name, {old: new}))
+    return dictionary.changed(views=dictionary.views.set(view.name, renamed), comments=comments)
 
 
 def rename_sequence(dictionary: Dictionary, stmt: AlterSequence) -> Dictionary:
-    """The dictionary with the sequence called otherwise, in defaults and views too."""
-    made = _renamed(dictionary, stmt, "SEQUENCE")
-    if made is dictionary or stmt.new_name is None:
-        return made
-    return with_renamed_constants(made, stmt.name, stmt.new_name)
+    """The dictionary with the sequence called otherwise."""
+    return _renamed(dictionary, stmt, "SEQUENCE")
 
 
 def _renamed(dictionary: Dictionary, stmt: Any, kind: str) -> Dictionary:

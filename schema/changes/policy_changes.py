@@ -4,8 +4,8 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.bound.binder import checked_definition
 from exdbsql.schema.changes.policy_entries import find_policy, security_of, with_policy, with_security
-from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name
 from exdbsql.schema.model import ddl_statements as ddl
@@ -79,7 +79,7 @@ def _with_clauses(dictionary: Dictionary, old: Policy, statement: ddl.CreatePoli
             is_permanent = not is_temporary_name(name) and (name in dictionary.tables or name in dictionary.views)
             if is_permanent and is_temporary_name(old.relation):  # The policy would not follow its DDL.
                 raise NotSupportedError("a permanent relation in the policy of a temporary table is not supported")
-        resolver().called_routines(StoredText(text, "policy", new), dictionary)
+        checked_definition(StoredText(text, "policy", new), dictionary)
     terms = textual_terms("policies", new.relation, RowSecurity(policies=(new,)))
     if not is_temporary_name(new.relation) and any(is_temporary_name(term[1]) for term in terms):
         raise NotSupportedError("a temporary object in the policy of a permanent table is not supported")

@@ -5,6 +5,7 @@ from itertools import product
 from typing import Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
 from exdbsql.schema.changes.policy_entries import with_policy_roles
@@ -12,7 +13,6 @@ from exdbsql.schema.changes.role_changes import RoleChanges, with_role_replaced
 from exdbsql.schema.changes.routine_drops import without_owned_routines
 from exdbsql.schema.changes.routine_entries import routines_in
 from exdbsql.schema.changes.schema_objects import object_key
-from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.identifiers import did_you_mean
@@ -214,7 +214,9 @@ class _Changes(RoleChanges):
     def _is_registered(self, function: str) -> bool:
         database, _, own = split_name(function)
         folders = (stored_schema(database, one.name) for one in listing("functions", own))
-        return resolver().is_built_in_function(own) or any(one in self.dictionary.extensions for one in folders)
+        return definition_binder().is_built_in_function(own) or any(
+            one in self.dictionary.extensions for one in folders
+        )
 
     def _grantor(self, key: ObjectKey, wanted: Sequence[str]) -> tuple[str, Sequence[str]]:
         """The user's role with the most of the wanted grant options, and those options."""

@@ -10,7 +10,6 @@ from exdbsql.schema.changes.extension_uses import duplicate_function
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.changes.routine_drops import without_routines
 from exdbsql.schema.changes.routine_entries import current
-from exdbsql.schema.changes.routine_renames import with_same_calls
 from exdbsql.schema.changes.routine_rules import support_result
 from exdbsql.schema.changes.type_rules import require_new_type, type_names
 from exdbsql.schema.errors import ProgrammingError
@@ -49,7 +48,7 @@ def with_range_members(dictionary: Dictionary, made: RangeType, role: str) -> Di
         if current(dictionary, one) is not None:
             raise duplicate_function(one)
         routines = dictionary.routines.set(one.name, (*dictionary.routines.get(one.name, ()), one))
-        dictionary = with_same_calls(dictionary, dictionary.changed(routines=routines), one)
+        dictionary = dictionary.changed(routines=routines)
     return dictionary
 
 

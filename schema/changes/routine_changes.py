@@ -7,10 +7,9 @@ from exdbsql.schema.changes.extension_uses import duplicate_function, replaces_m
 from exdbsql.schema.changes.ownership import new_acl, require_schema
 from exdbsql.schema.changes.routine_drops import without_routines
 from exdbsql.schema.changes.routine_entries import current, with_routines
-from exdbsql.schema.changes.routine_renames import with_renamed_routines, with_same_calls
 from exdbsql.schema.changes.routine_rules import check_replacement, completed
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, schema_of, split_name, stored_name
+from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, in_schema, schema_of, split_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import INITIAL_ACCESS, denied, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
@@ -71,8 +70,7 @@ def create_routine(dictionary: Dictionary, statement: ddl.CreateRoutine) -> Dict
     if (acl := new_acl(access, routine.key, role)) != INITIAL_ACCESS.acl(routine.key):
         access = replace(access, objects=access.objects.set(routine.key, acl))
     overloads = (*dictionary.routines.get(routine.name, ()), routine)
-    made = dictionary.changed(routines=dictionary.routines.set(routine.name, overloads), access=access)
-    return with_same_calls(dictionary, made, routine)
+    return dictionary.changed(routines=dictionary.routines.set(routine.name, overloads), access=access)
 
 
 def _owned(dictionary: Dictionary, name: RoutineName, role: str, *, or_schema: bool = False) -> Routine:
@@ -102,7 +100,7 @@ def alter_routine(dictionary: Dictionary, statement: ddl.AlterRoutine) -> Dictio
     if statement.schema is not None:
         if old.is_temporary or bare_name(statement.schema) == TEMPORARY_SCHEMA:
             raise NotSupportedError("cannot move objects into or out of temporary schemas")
-        name = stored_name(split_name(statement.schema)[0], bare_name(statement.schema), bare_name(old.name))
+        name = in_schema(statement.schema, old.name)
         return dictionary if name == old.name else _renamed(dictionary, old, name, statement.role)
     if statement.new_name is not None:
         return _renamed(dictionary, old, statement.new_name, statement.role)
@@ -124,7 +122,7 @@ def _renamed(dictionary: Dictionary, old: Routine, name: str, role: str) -> Dict
         types = ", ".join(shown_type(one.type) for one in new.inputs)
         message = f'function {bare_name(name)}({types}) already exists in schema "{split_name(name)[1]}"'
         raise ProgrammingError(message, sqlstate=DUPLICATE_FUNCTION)
-    return with_renamed_routines(dictionary, {old: name})
+    return with_routines(dictionary, {old: new})
 
 
 def drop_routines(dictionary: Dictionary, statement: ddl.DropRoutine) -> Dictionary:

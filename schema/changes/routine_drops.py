@@ -1,11 +1,12 @@
 """Drops routines together with what depends on them, or raises 2BP01."""
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.policy_entries import with_policy
 from exdbsql.schema.changes.routine_entries import current, with_routines, with_triggers
-from exdbsql.schema.changes.routine_uses import Use, all_uses, described, uses_of
+from exdbsql.schema.changes.table_changes import views_reading
+from exdbsql.schema.changes.uses import Use, all_uses, dependency_lines, uses_of
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import ROUTINE_KINDS, ObjectKey
@@ -56,14 +57,14 @@ def _holder(use: Use) -> str:
 
 def require_unused(dictionary: Dictionary, uses: Mapping[str, Sequence[Use]]) -> None:
     """Raise 2BP01 if there is a use. The keys describe the dropped objects."""
-    lines = [f"{described(dictionary, use)} depends on {what}" for what, of in uses.items() for use in of]
+    lines = dependency_lines(dictionary, uses)
     if lines:
         one, *others = uses
         what = "desired object(s) because other objects depend on them" if others else f"{one} because other objects depend on it"  # fmt: skip
         raise ProgrammingError(
             f"cannot drop {what}",
             sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
-            detail="\n".join(dict.fromkeys(lines)),
+            detail="\n".join(lines),
             hint="Use DROP ... CASCADE to drop the dependent objects too.",
         )
 
@@ -93,8 +94,10 @@ def _removal(dictionary: Dictionary, use: Use) -> ddl.DdlStatement | None:
         return ddl.AlterDomain(old, replace(old, checks=tuple(c for c in old.checks if c.name != member)))
     if use.place == "index" and (index := dictionary.indexes.get(name)) is not None and index.exclusion is not None:
         return ddl.AlterTable(index.table, (DropConstraint(name, True),))
-    drops = {
-        "query": ddl.DropMaterializedView if name in dictionary.tables else ddl.DropView,
+    if use.place == "query" and name not in dictionary.tables:  # One statement spares a recursion for each reader.
+        return ddl.DropView((name, *sorted(views_reading(dictionary, {name}))), True, True)
+    drops: dict[str, Callable[..., ddl.DdlStatement]] = {
+        "query": ddl.DropMaterializedView,
         "key": ddl.DropTable,
         "index": ddl.DropIndex,
         "domain default": ddl.DropType,

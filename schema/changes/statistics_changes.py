@@ -3,7 +3,7 @@
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.changes.view_dependencies import resolver
+from exdbsql.schema.bound.binder import checked_definition
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import is_temporary_name
 from exdbsql.schema.model import ddl_statements as ddl
@@ -44,7 +44,7 @@ def check_statistics(dictionary: Dictionary, made: ExtendedStatistics, role: str
         raise ProgrammingError(message, sqlstate=sqlstate.TOO_MANY_COLUMNS)
     for key in made.keys:
         check_expression(key, table.name, table.column_names, "statistics expressions")
-        calls = resolver().called_routines(StoredText(key, "check", table), dictionary)
+        calls = checked_definition(StoredText(key, "check", table), dictionary).routines
         if calls or code_references(key) or any(collate_clauses(key)):
             raise NotSupportedError("a user-defined object in the expression of a statistics object is not supported")
         if (name := key_column(key)) and not table.column(name).type.has_order:

@@ -1,25 +1,24 @@
 """Applies CREATE TABLE and DROP TABLE to a dictionary."""
 
-from collections.abc import Collection, Container
+from collections.abc import Container
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.bound.refs import Ref
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.exclusion_changes import add_exclusion
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys, without_foreign_keys
-from exdbsql.schema.changes.type_rules import require_no_such_type, require_types
+from exdbsql.schema.changes.type_rules import in_use, require_no_such_type, require_types
+from exdbsql.schema.changes.uses import dependency_lines, spelled_uses
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import combined_name, did_you_mean, quote_name, quote_text
 from exdbsql.schema.model.ddl_statements import CreateTable, DropTable
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_references import keys_to_rows
-from exdbsql.schema.model.references import referenced_relations
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.sequences import SequenceOptions, made_sequence
 from exdbsql.schema.model.table import Sequence, Table
 from exdbsql.schema.model.table_rules import complete_table, require_new_relation
 from exdbsql.schema.structures.copies import replace
-from exdbsql.schema.structures.persistent_map import PersistentMap
-from exdbsql.schema.versioning.overrides import overridable
 
 
 def create_table(dictionary: Dictionary, stmt: CreateTable) -> Dictionary:
@@ -73,19 +72,16 @@ def drop_tables(dictionary: Dictionary, stmt: DropTable) -> Dictionary:
     if not gone:
         return dictionary
     owned = {made.name for name in gone for made in dictionary.sequences_of(name)}
-    views = dependent_views(dictionary, gone | owned)
     blocked = _references(dictionary, gone)
     if not stmt.cascade:
-        _require_unused(gone, blocked, views)
+        _require_unused(dictionary, gone, blocked)
     tables = dictionary.tables.without(gone).updated(
         (child, without_foreign_keys(dictionary.tables[child], names)) for child, names in blocked.items()
     )
-    rest = replace(dictionary, tables=tables)
     return dictionary.changed(
-        tables=release_sequences(rest, owned, cascade=stmt.cascade),
+        tables=tables,
         indexes=dictionary.indexes.without(index.name for name in gone for index in dictionary.indexes_of(name)),
         sequences=dictionary.sequences.without(owned),
-        views=dictionary.views.without(views),
     )
 
 
@@ -122,60 +118,10 @@ def views_reading(dictionary: Dictionary, relations: set[str]) -> set[str]:
     return found
 
 
-@overridable
-def views_naming(dictionary: Dictionary, relation: str) -> set[str]:
-    """The views that name a relation in a constant such as ``'t'::regclass``."""
-    candidates = dictionary.references.keys(("name", relation), "views")
-    return {one for one in candidates if relation in referenced_relations(dictionary.views[one].query)}
-
-
-def dependent_views(dictionary: Dictionary, relations: set[str]) -> set[str]:
-    """Like `views_reading`, with those of `views_naming`."""
-    found: set[str] = set()
-    todo = list(relations)
-    for name in todo:
-        users = views_naming(dictionary, name) | {view.name for view in dictionary.views_reading(name)}
-        todo += users - found
-        found |= users
-    return found
-
-
-def _require_unused(gone: set[str], references: dict[str, list[str]], views: set[str]) -> None:
+def _require_unused(dictionary: Dictionary, gone: set[str], references: dict[str, list[str]]) -> None:
     lines = [f"constraint {key} on table {child} depends on it" for child, keys in references.items() for key in keys]
-    lines += [f"view {view} depends on it" for view in sorted(views)]
     if lines:
-        message = f"cannot drop table {', '.join(sorted(gone))} because other objects depend on it"
-        raise ProgrammingError(
-            message,
-            sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
-            detail="\n".join(lines),
-            hint="Use DROP ... CASCADE to drop the dependent objects too.",
+        lines += dependency_lines(
+            dictionary, {f"table {one}": spelled_uses(dictionary, Ref("relation", one)) for one in sorted(gone)}
         )
-
-
-def sequence_users(dictionary: Dictionary, names: Collection[str]) -> list[tuple[str, str, str]]:
-    """The table, column and sequence of each default that takes values from one of the sequences."""
-    users = {table for name in names for table in dictionary.references.keys(("name", name), "tables")}
-    return [
-        (table.name, column.name, sequence)
-        for table in sorted(map(dictionary.table, users), key=lambda table: table.id)
-        for column in table.columns
-        if column.default is not None
-        for sequence in sorted(referenced_relations(column.default).intersection(names))
-    ]
-
-
-def release_sequences(dictionary: Dictionary, names: Collection[str], *, cascade: bool) -> PersistentMap[str, Table]:
-    """The tables without the defaults that use the sequences. Without `cascade`, such a default raises 2BP01."""
-    made = dictionary.tables
-    for name, column, sequence in sequence_users(dictionary, names):
-        if not cascade:
-            raise ProgrammingError(
-                f"cannot drop sequence {sequence} because other objects depend on it",
-                sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
-                detail=f"default value for column {column} of table {name} depends on sequence {sequence}",
-                hint="Drop the default first.",
-            )
-        columns = tuple(replace(c, default=None) if c.name == column else c for c in made[name].columns)
-        made = made.set(name, replace(made[name], columns=columns))
-    return made
+        raise in_use(f"table {', '.join(sorted(gone))}", lines)

@@ -7,12 +7,12 @@ from exdbsql.schema.errors import ConflictError, NotSupportedError, ProgrammingE
 from exdbsql.schema.lexer.identifiers import check_name, did_you_mean
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_types
-from exdbsql.schema.model.queries import types_in_query
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.model.search_path import find_type
+from exdbsql.schema.model.stored_texts import texts_of
 from exdbsql.schema.model.table import Table
-from exdbsql.schema.model.table_rules import MAX_COLUMNS, index_expressions
+from exdbsql.schema.model.table_rules import MAX_COLUMNS
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.composite_types import MAX_NESTING, Composite
 from exdbsql.schema.types.domain_types import Domain
@@ -107,43 +107,12 @@ def type_missing(name: str, types: Iterable[str]) -> ProgrammingError:
     return ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT, hint=did_you_mean(name, types))
 
 
-def dependents_of(name: str, dictionary: Dictionary) -> list[str]:
-    """A line for each column, default, check, index or view that needs the type."""
-    lines = [line for table in tables_with_type(dictionary, name) for line in _uses(name, dictionary.tables[table])]
-    lines += [f"index {index} depends on type {name}" for index in sorted(indexes_with_type(dictionary, name))]
-    lines += [f"view {view} depends on type {name}" for view in sorted(views_with_type(dictionary, name))]
-    return lines
-
-
-def require_unused(name: str, dictionary: Dictionary) -> None:
-    """Nothing needs the type (2BP01)."""
-    if lines := dependents_of(name, dictionary):
-        raise in_use(f"type {name}", lines)
-
-
 def in_use(dropped: str, lines: list[str]) -> ProgrammingError:
     """The error for an object that others depend on (2BP01)."""
     message = f"cannot drop {dropped} because other objects depend on it"
     hint = "Use DROP ... CASCADE to drop the dependent objects too."
     state = sqlstate.DEPENDENT_OBJECTS_STILL_EXIST
     return ProgrammingError(message, sqlstate=state, detail="\n".join(lines), hint=hint)
-
-
-def _uses(name: str, table: Table) -> list[str]:
-    lines = []
-    for column in table.columns:
-        if (
-            any(one.name == name for one in user_types(column.domain or column.type))
-            or column.generated is not None
-            and name in referenced_types(column.generated)
-        ):
-            lines.append(f"column {column.name} of table {table.name} depends on type {name}")
-        elif column.default is not None and name in referenced_types(column.default):
-            lines.append(f"default value for column {column.name} of table {table.name} depends on type {name}")
-    for check in table.checks:
-        if name in referenced_types(check.expression):
-            lines.append(f"constraint {check.name} on table {table.name} depends on type {name}")
-    return lines
 
 
 def enum_of(sql_type: SqlType) -> SqlType | None:
@@ -157,16 +126,16 @@ def tables_with_type(dictionary: Dictionary, name: str) -> list[str]:
     return sorted(key for part, key in dictionary.dependents(("type", name)) if part == "tables")
 
 
-def indexes_with_type(dictionary: Dictionary, name: str) -> set[str]:
-    """The indexes whose expressions mention the type."""
-    return {
-        index
-        for index in dictionary.references.keys(("type", name), "indexes")
-        if any(name in referenced_types(text) for text, _ in index_expressions(dictionary.indexes[index]))
-    }
+def other_types(dictionary: Dictionary, domain: SqlType) -> list[SqlType]:
+    """The types that the constraints and the default of a domain name, apart from those in its base."""
+    own = {one.name for one in user_types(domain)} - {domain.name}
+    named = (name for text in texts_of("types", domain) for name in sorted(referenced_types(text.text) - own))
+    return [found for name in named if (found := find_type(dictionary, name)) and found.name not in own]
 
 
-def views_with_type(dictionary: Dictionary, name: str) -> set[str]:
-    """The views whose queries mention the type."""
-    views = dictionary.references.keys(("type", name), "views")
-    return {view for view in views if name in types_in_query(dictionary.views[view].query)}
+def require_only_enums(dictionary: Dictionary, domain: SqlType) -> None:
+    """Other kinds of types could come to contain the domain itself (0A000)."""
+    for one in other_types(dictionary, domain):
+        if not one.is_enum:
+            hint = "A domain can name enum types, and the types that its base contains."
+            raise NotSupportedError(f"type {one} in the definition of domain {domain} is not supported", hint=hint)

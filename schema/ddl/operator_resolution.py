@@ -6,28 +6,23 @@ that the statement would make are bound once (`OperatorTrial`).
 """
 
 from collections.abc import Iterable, Iterator
-from itertools import accumulate
 from typing import Final, NamedTuple
 
-from exdbsql.schema.changes.view_dependencies import resolver
+from exdbsql.schema.bound.binder import checked_definition
+from exdbsql.schema.changes.uses import new_texts
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.lexer.identifiers import quote_name
-from exdbsql.schema.model.ddl_actions import SetType
-from exdbsql.schema.model.ddl_statements import AlterTable, CreateTableLike
+from exdbsql.schema.lexer.tokens import scan, tokenize
+from exdbsql.schema.model.ddl_statements import CreateTableLike
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.parts import changed_entries, parts_of
-from exdbsql.schema.model.references import replaced
+from exdbsql.schema.model.references import Edits, replaced
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.stored_calls import trees
-from exdbsql.schema.model.stored_texts import StoredText, texts_of
 from exdbsql.schema.syntax import nodes, operators
-from exdbsql.schema.syntax.reader import Reader
-from exdbsql.schema.syntax.tree import leftmost, walk
+from exdbsql.schema.syntax.spans import operand_start, operator_site
+from exdbsql.schema.syntax.tree import walk
 
-Edits = dict[tuple[int, int], str]
-
-_DEPTH: Final = {"(": 1, ")": -1}
 _ATOMS: Final = (nodes.ColumnRef, nodes.Number, nodes.String, nodes.Call, nodes.Cast, nodes.Parameter, nodes.Subquery)
 
 
@@ -73,58 +68,31 @@ def _written(node: nodes.Operation) -> str:
 
 def _site(text: str, offset: int, node: nodes.Operation) -> Iterator[_Site]:
     """The site of a node, unless a keyword such as LIKE spells the operator."""
-    reader = Reader(text)
-    tokens, keys = reader.tokens, reader.keys
-    index = {token.start: at for at, token in enumerate(tokens)}
-    first, at = index[leftmost(node)], index[node.start]
-    if tokens[at].value.isalpha() and keys[at] != "operator":
+    word = next(scan(text, node.start))
+    if word.value.isalpha() and not word.is_word("operator"):
         return
-    first += min(accumulate((_DEPTH.get(key, 0) for key in keys[first:at]), initial=0))
-    reader.move_to(at)
-    level = operators.next_precedence(reader)
-    if isinstance(node, nodes.Prefix):
-        level = operators.SIGN if level == operators.SUM else operators.OTHER
-    operators.read_operator_name(reader)
-    after = reader.at
-    if isinstance(node, nodes.Quantified):
-        reader.take()
-    operators.read_expression(reader, operators.SIGN if isinstance(node, nodes.Quantified) else level)
-
-    def span(start: int, end: int) -> tuple[int, int]:
-        return offset + tokens[start].start, offset + tokens[end - 1].end
-
-    enclosed = [] if first and (keys[first - 1], keys[reader.at]) == ("(", ")") else [span(first, reader.at)]
+    span, level, right = operator_site(text, node)
+    start, end = node.start if isinstance(node, nodes.Prefix) else operand_start(text, node), right[1]
+    is_enclosed = [one.value for one in (*tokenize(text[:start])[-1:], *tokenize(text[end:])[:1])] == ["(", ")"]
+    enclosed = [] if is_enclosed or level == operators.OTHER else [(start, end)]
     if level < operators.OTHER and isinstance(node, nodes.Operator | nodes.Quantified):
-        enclosed += [] if isinstance(node.left, _ATOMS) else [span(first, at)]
-        enclosed += (
-            [] if isinstance(node, nodes.Quantified) or isinstance(node.right, _ATOMS) else [span(after, reader.at)]
-        )
-    yield _Site(node, span(at, after), [] if level == operators.OTHER else enclosed)
+        enclosed += [] if isinstance(node.left, _ATOMS) else [(start, node.start)]
+        enclosed += [] if isinstance(node, nodes.Quantified) or isinstance(node.right, _ATOMS) else [right]
+    span, *enclosed = ((offset + first, offset + last) for first, last in (span, *enclosed))
+    yield _Site(node, span, enclosed)
 
 
 def _run(trial: operators.OperatorTrial, sql: str, dictionary: Dictionary) -> None:
     token = operators.current_trial.set(trial)
     try:
-        for text, seen in _new_texts(sql, dictionary):
-            resolver().called_routines(text, seen)
+        (statement,) = parse_ddl(sql, dictionary.all_types)
+        if isinstance(statement, CreateTableLike):
+            message = "an expression that may use a user-defined operator is not supported beside LIKE"
+            raise NotSupportedError(message, hint="Add the expression with ALTER TABLE.")
+        for text, seen in new_texts(statement, dictionary):
+            checked_definition(text, seen)
     except Error as error:
         error.position = error.statement = None
         raise
     finally:
         operators.current_trial.reset(token)
-
-
-def _new_texts(sql: str, before: Dictionary) -> Iterator[tuple[StoredText, Dictionary]]:
-    """The texts that a statement stores or evaluates, each with the dictionary in which it is bound."""
-    (statement,) = parse_ddl(sql, before.all_types)
-    if isinstance(statement, CreateTableLike):
-        message = "an expression that may use a user-defined operator is not supported beside LIKE"
-        raise NotSupportedError(message, hint="Add the expression with ALTER TABLE.")
-    made = before.with_ddl(statement)
-    for part, _, old, new in changed_entries(parts_of(before), parts_of(made)):
-        known = set() if old is None else {one.text for one in texts_of(part, old)}
-        yield from ((one, made) for one in (() if new is None else texts_of(part, new)) if one.text not in known)
-    if isinstance(statement, AlterTable) and (table := before.tables.get(statement.name)) is not None:
-        for action in statement.actions:
-            if isinstance(action, SetType) and action.using is not None:
-                yield StoredText(action.using, "check", table), before

@@ -6,7 +6,7 @@ A statement on the schema public of the default database keeps its text.
 from collections.abc import Sequence
 from itertools import islice
 
-from exdbsql.schema.changes.view_dependencies import resolver
+from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.operator_resolution import operator_edits
 from exdbsql.schema.ddl.parser import read_ddl
@@ -95,7 +95,7 @@ def _with_casts(text: str, names: Names) -> str | None:
             edits[one.start, one.end] = one.spelled(f"{element}[]")
     for call in calls_in(text) if names.dictionary.types else ():
         is_type = call.arguments == 1 and names.type(call.parts) in names.dictionary.types
-        if is_type and not (names.routines(call.parts) or resolver().is_built_in_function(call.parts[-1])):
+        if is_type and not (names.routines(call.parts) or definition_binder().is_built_in_function(call.parts[-1])):
             closing = closing_token(scan(text, call.end))
             assert closing is not None
             edits[call.start, call.end] = "CAST"

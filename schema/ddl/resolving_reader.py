@@ -3,9 +3,8 @@
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from exdbsql.schema.bound.binder import call_name, definition_binder
 from exdbsql.schema.catalogs.declarations import stored_system_relation
-from exdbsql.schema.changes.routine_uses import call_name
-from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.extensions.manifests import Manifest, install_hint, listing
 from exdbsql.schema.lexer.identifiers import quote_name
@@ -108,7 +107,7 @@ class ResolvingReader(UtilityReader):
         """Whether the path first reaches an extension's function with the signature of a routine."""
         names, name, types = self._names, call.parts[-1], [one.type for one in routine.inputs]
         folders = (one for one in listing("functions", name) if one.version and names.reaches(one, None))
-        schemas = (names.extensions[one.name] for one in folders if resolver().is_member(one, name, types))
+        schemas = (names.extensions[one.name] for one in folders if definition_binder().is_member(one, name, types))
         return len(call.parts) == 1 and any(names.yields(routine.name, schema) for schema in schemas)
 
     def object_name(self, parts: tuple[str, ...], start: int, end: int) -> str:
@@ -188,7 +187,9 @@ class ResolvingReader(UtilityReader):
             if self._drops and not found and wanted.kind != "procedure":
                 types = None if wanted.arguments is None else [a.type for a in wanted.arguments if a.mode != "out"]
                 folders = (
-                    one for one in listing("functions", parts[-1]) if resolver().is_member(one, parts[-1], types)
+                    one
+                    for one in listing("functions", parts[-1])
+                    if definition_binder().is_member(one, parts[-1], types)
                 )
                 self._refuse_member("function", parts, folders)
             stored = (
@@ -238,7 +239,7 @@ class ResolvingReader(UtilityReader):
     def resolve(self, reference: Reference) -> None:
         """Replace a name in an expression or a query."""
         names, parts = self._names, reference.parts
-        if reference.kind == "qualifier" or (len(parts) > 1 and parts[-2] in SYSTEM_SCHEMAS):
+        if len(parts) > 1 and parts[-2] in SYSTEM_SCHEMAS:
             return
         if reference.kind == "string" and names.is_relation(names.relation((".".join(parts),))):
             parts = (".".join(parts),)  # sequence functions also find a name with dots that lacks its quotes

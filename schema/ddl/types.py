@@ -115,7 +115,6 @@ def _read_attribute(reader: UtilityReader, name: str) -> Attribute:
 
 
 def _read_change(reader: UtilityReader) -> AttributeChange:
-    """CASCADE and RESTRICT only concern typed tables, which do not exist."""
     verb = reader.accept_one_of(*_VERBS)
     if verb is None:
         raise reader.error(expected="ADD, DROP or ALTER")
@@ -126,8 +125,7 @@ def _read_change(reader: UtilityReader) -> AttributeChange:
         reader.accept("set", "data")
         reader.expect("type")
     new = None if verb == "drop" else _read_attribute(reader, name)
-    reader.accept_one_of("cascade", "restrict")
-    return AttributeChange(verb, name, new, if_exists)
+    return AttributeChange(verb, name, new, if_exists, reader.accept_one_of("cascade", "restrict") == "cascade")
 
 
 def _read_label(reader: UtilityReader) -> str:

@@ -1,6 +1,6 @@
 """Parses CREATE [OR REPLACE] VIEW, and the options and defaults in ALTER VIEW.
 
-The query is stored as canonical text. :mod:`exdbsql.schema.changes.view_dependencies` keeps its meaning when the
+The query is stored as canonical text. :mod:`exdbsql.schema.changes.dependents` keeps its meaning when the
 relations under it change.
 """
 

@@ -61,3 +61,8 @@ def schema_of(stored: str) -> str:
 def without_prefixes(message: str) -> str:
     """A message in which objects have their own names."""
     return STORED_PREFIX.sub("", message) if SEPARATOR in message else message
+
+
+def in_schema(schema: str, name: str) -> str:
+    """The stored name that an object has after a move to a schema."""
+    return stored_name(split_name(schema)[0], bare_name(schema), bare_name(name))

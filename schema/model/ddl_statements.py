@@ -179,6 +179,7 @@ class AttributeChange(NamedTuple):
     name: str
     new: Attribute | None
     if_exists: bool = False
+    cascade: bool = False
 
 
 @lazy_dataclass(frozen=True)

@@ -14,7 +14,7 @@
 
 The terms "id", "oid",
 "key name", "constraint name", "parent", "materialized", "operator",
-"indexed calls", "all fields", "partitioned",
+"indexed calls", "partitioned",
 "partition of" and "default of" only serve to find entries.
 
 `structural_terms` reads the fields of a definition. `textual_terms` parses its SQL text, so a delta carries its result.
@@ -96,8 +96,6 @@ def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
                 yield from [("routine", value.difference)] if value.difference else ()
         case "indexes":
             yield "columns", value.table
-        case "views" if ").*" in value.query:
-            yield "all fields", ""
         case "sequences":
             yield "id", value.id
             if value.owned_by is not None:

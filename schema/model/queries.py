@@ -58,11 +58,10 @@ def table_nodes(root: nodes.Node) -> list[nodes.TableRef]:
     return found
 
 
-@text_cache(256)
-def mentioned_names(query: str) -> frozenset[str]:
-    """The names of relations, columns and windows in a canonical query, whatever they refer to."""
+def mentioned_names(root: nodes.Node) -> frozenset[str]:
+    """The names of relations, columns and windows in a tree, whatever they refer to."""
     names: set[str | None] = set()
-    for node in walk(parse_stored_query(query)):
+    for node in walk(root):
         match node:
             case nodes.ColumnRef() | nodes.Star() | nodes.TableRef():
                 names.update(node.parts)

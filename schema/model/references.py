@@ -5,7 +5,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text, split_identifiers
-from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, SEPARATOR, SYSTEM_SCHEMAS, bare_name
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, SEPARATOR, SYSTEM_SCHEMAS
 from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.queries import table_nodes
@@ -36,12 +36,15 @@ _SYSTEM_TYPES: Final = frozenset([*OID_ALIASES, "oid", "name", "jsonpath", "int2
 """In a cast, these hide a type or a table of their name."""
 
 
+Edits = dict[tuple[int, int], str]
+"""The new text for each span."""
+
+
 class Reference(NamedTuple):
     """A name in a text.
 
     Attributes:
-        kind: "relation", "type", "string" for a relation in a string constant, "routine" for a routine in one, or
-            "qualifier" for the schema and table before a column.
+        kind: "relation", "type", "string" for a relation in a string constant, or "routine" for a routine in one.
         suffix: for a type or a routine in a string constant, what follows the name, such as ``[]``.
     """
 
@@ -98,10 +101,6 @@ def _tree_references(text: str, root: nodes.Node) -> Iterator[Reference]:
                 pass
             case nodes.TypeName(start, _, parts) if _may_be_user_type(parts):
                 yield Reference("type", parts, start, _name_end(text, start, parts))
-            case nodes.ColumnRef(start, parts) if len(parts) > 2:
-                yield Reference("qualifier", parts[:-1], start, _name_end(text, start, parts[:-1]))
-            case nodes.Star(start, parts) if len(parts) > 1:
-                yield Reference("qualifier", parts, start, _name_end(text, start, parts))
             case nodes.Cast():
                 constants.update(_cast_constants(node))
             case nodes.Call() if (argument := _first_argument(node, _SEQUENCE_FUNCTIONS)) is not None:
@@ -186,7 +185,7 @@ def _constructor(value: Array | str | None) -> str:
 
 def code_references(text: str) -> list[Reference]:
     """The relations and types that a text names outside the system schemas."""
-    found = (one for one in references_in(text) if one.kind not in ("qualifier", "routine"))
+    found = (one for one in references_in(text) if one.kind != "routine")
     return [one for one in found if len(one.parts) < 2 or one.parts[-2] not in SYSTEM_SCHEMAS]
 
 
@@ -199,30 +198,3 @@ def _spelled_name(reference: Reference) -> str:
     """The stored name that a reference spells. The name of a sequence may have dots and lack its quotes."""
     parts = reference.parts
     return ".".join(parts[1:] if len(parts) > 1 and parts[0] == PUBLIC_SCHEMA else parts)
-
-
-def with_renamed_string(text: str, name: str, new_name: str) -> str:
-    """A stored text in which the string constants that name a relation follow its new stored name."""
-    found = (one for one in code_references(text) if one.kind == "string" and _spelled_name(one) == name)
-    return replaced(text, {(one.start, one.end): one.pointing_at(new_name) for one in found})
-
-
-def with_renamed_type(text: str, name: str, new_name: str) -> str:
-    """A stored text in which the references to a type follow its new stored name."""
-    found = (one for one in code_references(text) if one.kind == "type" and _spelled_name(one) == name)
-    edits = {(one.start, one.end): one.pointing_at(new_name) for one in found}
-    for offset, tree in trees(text) if edits else ():
-        for target in find_all(tree, nodes.Target):
-            if _has_name_of_type(target, name):
-                edits[offset + target.end, offset + target.end] = f" AS {quote_name(bare_name(name))}"
-    return replaced(text, edits)
-
-
-def _has_name_of_type(target: nodes.Target, name: str) -> bool:
-    """Whether a result column takes its name from a cast to a type."""
-    value = target.value
-    if target.label is not None or not isinstance(value, nodes.Cast) or value.type.parts[-1] != name:
-        return False
-    while isinstance(value, nodes.Cast):
-        value = value.operand
-    return isinstance(value, (nodes.String, nodes.Number, nodes.Null, nodes.Operator, nodes.Prefix))

@@ -80,16 +80,6 @@ def note_names(*stored: str) -> None:
         found.update(stored)
 
 
-resolved_calls: Final[ContextVar[dict[int, Routine] | None]] = ContextVar("resolved_calls", default=None)
-"""While a stored text is bound, collects the routine of each call by the call's offset."""
-
-
-def note_call(start: int, routine: Routine) -> None:
-    """Record the overload that the binder has chosen for the call at an offset of the text being bound."""
-    if (found := resolved_calls.get()) is not None:
-        found[start] = routine
-
-
 def shown_operator(stored: str) -> str:
     """``schema.symbol``. Without its schema, an operator would have another precedence."""
     _, schema, symbol = split_name(stored)

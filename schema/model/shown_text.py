@@ -15,9 +15,7 @@ def shown_text(text: str, names: Names) -> str:
     stored_names = Names(known, STORED_PATH)
 
     def shown(reference: Reference) -> str | None:
-        if reference.kind in ("qualifier", "routine") or (
-            reference.kind == "type" and reference.parts[:-1] == ("pg_catalog",)
-        ):
+        if reference.kind == "routine" or (reference.kind == "type" and reference.parts[:-1] == ("pg_catalog",)):
             return None
         stored = stored_names.referenced(reference)
         exists = (reference.kind == "type" and stored in known.types) or names.is_relation(stored)

@@ -62,11 +62,15 @@ def implied_label(text: str, call: Call) -> int | None:
                 return offset + target.value_end
         for table in find_all(tree, nodes.FunctionTable):
             if table.alias is None and offset + table.functions[0].call.start == call.start:
-                tokens = scan(text, offset + table.start)
-                for last in top_level(tokens):
-                    if last.is_symbol(")"):
-                        return [last, *islice(tokens, 2 * table.with_ordinality)][-1].end
+                return function_table_end(text, offset, table)
     return None
+
+
+def function_table_end(text: str, offset: int, table: nodes.FunctionTable) -> int:
+    """The offset for the alias of a function in FROM."""
+    tokens = scan(text, offset + table.start)
+    last = next(one for one in top_level(tokens) if one.is_symbol(")"))
+    return [last, *islice(tokens, 2 * table.with_ordinality)][-1].end
 
 
 @text_cache(4096)

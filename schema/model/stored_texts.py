@@ -11,7 +11,7 @@ from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.domain_types import Domain
 
 CODE_PARTS: Final = ("routines", "triggers", "policies")
-"""The parts whose texts are brought up to date after the statement has changed the relations and types."""
+TEXT_PARTS: Final = ("tables", "views", "indexes", "types", *CODE_PARTS)
 
 
 class StoredText(NamedTuple):

@@ -43,7 +43,7 @@ def test_stored_definitions(tmp_path, commit):
     with exdbsql.connect(str(tmp_path)) as connection:
         connection.autocommit = True
         assert contents(connection) == expected
-        with pytest.raises(exdbsql.NotSupportedError, match="view v2 reads it"):  # It has no * to expand.
+        with pytest.raises(exdbsql.NotSupportedError, match="view v2 depends on"):  # It has no * to expand.
             connection.execute("ALTER TABLE t ADD extra integer")
         connection.execute("CREATE OR REPLACE VIEW v2 AS SELECT * FROM t")
         connection.execute("ALTER TABLE t ADD extra integer")

@@ -1,5 +1,6 @@
 """A start-up schema gives the definitions that a release has stored for it."""
 
+import pytest
 import released
 
 from exdbsql.database.startup_schema import load_startup_schema
@@ -23,7 +24,25 @@ SCHEMA = f"""
 """
 
 
-def test_later_corrections_change_no_definition():
+MIGRATIONS = """
+    CREATE TYPE state AS ENUM ('new', 'done');
+    CREATE TABLE job (id int, cost int DEFAULT '01', state state, owner text, tries int DEFAULT '03');
+    CREATE TABLE run (id int, took int);
+    CREATE VIEW open_jobs AS SELECT id, cost FROM job AS j NATURAL JOIN run WHERE state = 'new';
+    CREATE VIEW runs AS SELECT run, * FROM run;
+    CREATE POLICY own ON job USING (job.owner = user AND EXISTS (SELECT FROM run WHERE took > cost));
+    CREATE FUNCTION cheapest(since timestamptz DEFAULT '2024-01-01') RETURNS int
+        RETURN (SELECT cost FROM job WHERE EXISTS (SELECT * FROM run WHERE run.id = job.id) ORDER BY cost LIMIT 1);
+    ALTER TABLE run ADD host text;
+    ALTER TABLE job RENAME cost TO price;
+    ALTER TABLE job ALTER tries TYPE bigint;
+    ALTER TABLE run RENAME TO attempt;
+    ALTER TYPE state RENAME VALUE 'new' TO 'open';
+"""
+
+
+@pytest.mark.parametrize("schema", [SCHEMA, MIGRATIONS], ids=["types", "migrations"])
+def test_later_corrections_change_no_definition(schema):
     code = "exdbsql.init_runtime(); print(exdbsql.load_dictionary(sys.argv[1]).to_sql(), end='')"
-    former = released.run(code, SCHEMA, commit=released.LEVEL_3_COMMIT)
-    assert load_startup_schema(SCHEMA).to_sql().split(",") == former.split(",")
+    former = released.run(code, schema, commit=released.LEVEL_3_COMMIT)
+    assert load_startup_schema(schema).to_sql().split(",") == former.split(",")

@@ -10,7 +10,7 @@ from pathlib import Path
 
 sys.path += [str(Path(__file__).parents[1]), str(Path(__file__).parents[2] / "examples")]
 
-from . import servers
+from . import generator, servers
 from .runner import Comparison
 from .shrinking import shrink
 from .upgrades import Upgrade
@@ -24,6 +24,7 @@ def parse():
     add("--target", choices=[*servers.PLACES, "releases"], default="node", help="default: node")
     add("--commit", help="run the code of this commit instead of the working tree")
     add("--length", type=int, default=250, help="steps of a program (default: 250)")
+    add("--stress", metavar="FEATURE", help="draw this function of features/ about half of the time")
     add("--replay", type=Path, metavar="FILE", help="run a printed program")
     add("--shrink", type=float, default=60, metavar="SECONDS", help="time to shrink each failure (default: 60)")
     add("--save", type=Path, metavar="DIR", help="write failing programs into this folder instead of printing them")
@@ -62,6 +63,8 @@ def runs(options, trial):
 def main():
     options, began = parse(), time.monotonic()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    if options.stress:
+        generator.stress(options.stress)
     programs, failed = 0, []
     with closing(servers.PostgreSQL()) as postgresql:
         if options.target == "releases":

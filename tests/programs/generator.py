@@ -33,6 +33,18 @@ def feature(weight, *, in_transaction=None):
     return register
 
 
+def load_features():
+    for path in Path(__file__).with_name("features").glob("*.py"):
+        importlib.import_module(f"{__package__}.features.{path.stem}")
+
+
+def stress(name):
+    """Make one feature as likely as all others together."""
+    load_features()
+    [chosen] = (function for function in FEATURES if function.__name__ == name)
+    FEATURES[chosen] = sum(weight for weight, _ in FEATURES.values()), FEATURES[chosen][1]
+
+
 class Unavailable(Exception):
     """The database lacks what the feature needs."""
 
@@ -59,8 +71,7 @@ class Generator(random.Random):
                 self.savepoints.clear()
 
     def _draw(self, count):
-        for path in Path(__file__).with_name("features").glob("*.py"):
-            importlib.import_module(f"{__package__}.features.{path.stem}")
+        load_features()
         features = sorted(FEATURES, key=lambda function: function.__name__)
         # Each program stresses other features, which makes rare combinations likelier.
         weights = list(itertools.accumulate(FEATURES[each][0] * self.choice([0.3, 1, 1, 3]) for each in features))

@@ -4,13 +4,10 @@ import re
 from collections import Counter
 from dataclasses import dataclass
 
-from . import values
 from .sessions import Outcome, Session
 
 KNOWN = []
 ROW_ERRORS = ("21000", "22", "23", "44000", "P0001")
-DEFAULT_SURVIVES_NEW_TYPE = {*values.NUMBERS, "text", "character varying(200)"}
-"""Between other types, the text of a default can silently give another value, so programs drop the default first."""
 FOREIGN_KEYS = """
 SELECT conname, confdeltype IN ('c', 'n'), format('SELECT %I FROM %s WHERE %1$I IS NOT NULL EXCEPT SELECT %3$I FROM %s',
                                                   child.attname, conrelid::regclass, parent.attname, confrelid::regclass)
@@ -63,7 +60,7 @@ def old_snapshot_after_ddl(d):
 
 @known
 def definition_parsed_under_new_type(d):
-    """Defaults, checks and index predicates are stored as text, so their literals take a column's new type."""
+    """A literal takes the new type of its column if its old type does not fit (docs/definitions.md)."""
     retyped = re.search(r"ALTER TABLE .* TYPE ", d.statement)
     return retyped and (d.expected.sqlstate in ("42883", "42P17") or d.actual.sqlstate in ("42883", "22P02"))
 

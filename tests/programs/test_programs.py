@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from . import servers
+from . import generator, servers
 from .runner import Comparison
 from .shrinking import shrink
 from .upgrades import Upgrade
@@ -26,6 +26,18 @@ def test_programs_agree_with_postgresql(postgresql, target, seeds):
             _, failure = comparison.generate(seed, 250)
             assert failure is None, f"python -m tests.programs {seed} --target {target}\n{failure}"
     assert comparison.counts["succeeded"] > 0.8 * comparison.counts["statements"]
+
+
+@pytest.mark.slow
+def test_definitions_keep_their_meaning(postgresql, monkeypatch):
+    name = "change_objects_under_definitions"
+    generator.load_features()
+    monkeypatch.setattr(generator, "FEATURES", dict(generator.FEATURES))
+    generator.stress(name)
+    with closing(Comparison(postgresql, servers.Target("node"))) as comparison:
+        for seed in (5, 12, 14):
+            _, failure = comparison.generate(seed, 250)
+            assert failure is None, f"python -m tests.programs {seed} --stress {name}\n{failure}"
 
 
 @pytest.mark.slow

@@ -12,18 +12,8 @@ from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.txn import foreign_key_checks
 from exdbsql.engine.txn.rebuilds import same_key
 from exdbsql.engine.txn.sequences import SequenceValues
-from exdbsql.schema.changes import (
-    action_order,
-    alter_changes,
-    alter_identity,
-    apply,
-    enum_changes,
-    ownership,
-    view_dependencies,
-)
+from exdbsql.schema.changes import action_order, alter_changes, alter_identity, apply, ownership
 from exdbsql.schema.changes.other_relations import for_actual_kind
-from exdbsql.schema.changes.table_changes import views_naming
-from exdbsql.schema.changes.view_dependencies import RelationChange, may_use_column
 from exdbsql.schema.model import sequences
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_actions import AlterAction
@@ -63,33 +53,9 @@ def _one_by_one(_: AnyFunction, actions: Iterable[AlterAction]) -> list[tuple[Al
     return [(action,) for action in actions]
 
 
-@LEVEL_1.replaces(
-    alter_changes.without_sequence_defaults,
-    alter_identity.with_sequence_type,
-    enum_changes.with_renamed_literals,
-)
-def _unchanged(_: AnyFunction, dictionary: Dictionary, *arguments: Any, **options: Any) -> Dictionary:
-    return dictionary
-
-
-@LEVEL_1.replaces(views_naming)
-def _no_views(_: AnyFunction, dictionary: Dictionary, relation: str) -> set[str]:
-    return set()
-
-
-@LEVEL_1.replaces(view_dependencies.views_using)
-def _views_using(_: AnyFunction, dictionary: Dictionary, table: str, column: str) -> list[str]:
-    if any(may_use_column(view, column) for view in dictionary.views_reading(table)):
-        LEVEL_1.refuse("changing a column under a view")
-    return []
-
-
-@LEVEL_1.replaces(view_dependencies.with_adapted_views)
-def _with_same_views(_: AnyFunction, before: Dictionary, after: Dictionary, change: RelationChange) -> Dictionary:
-    for view in before.views_reading(change.name):
-        if change.name != change.new_name or any(may_use_column(view, old) for old in change.renamed_columns):
-            LEVEL_1.refuse("renaming a relation or a column under a view")
-    return after
+@LEVEL_1.replaces(alter_identity.with_sequence_type, alter_changes.with_typed_constants)
+def _unchanged(_: AnyFunction, value: object, *arguments: Any) -> object:
+    return value
 
 
 @LEVEL_1.replaces(sequences.kept_bounds)

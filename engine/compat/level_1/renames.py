@@ -1,24 +1,75 @@
-"""The names that a rename changed in stored text at level 1, which found them by the neighbouring tokens."""
+"""How stored text followed DDL at level 1, which found names by their neighbouring tokens."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Final
 
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
-from exdbsql.schema.changes import view_dependencies
+from exdbsql.engine.query.bound.definition import BoundDefinition
+from exdbsql.engine.query.bound.printer import printed_text
+from exdbsql.schema.bound.changes import Changes, changes_of
+from exdbsql.schema.bound.refs import Ref
+from exdbsql.schema.changes.dependents import (
+    candidates,
+    dropped_uses,
+    kept_texts,
+    place_of,
+    with_changes_followed,
+    with_dependents,
+    with_new_texts,
+    without_lost,
+)
+from exdbsql.schema.changes.uses import Use, entries_with
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text, split_identifiers
 from exdbsql.schema.lexer.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.model.canonical import KEYWORDS, canonical_tokens
+from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.queries import mentioned_names, parse_stored_query, read_relations
 from exdbsql.schema.model.references import replaced
-from exdbsql.schema.model.stored_texts import StoredText
+from exdbsql.schema.model.stored_texts import StoredText, texts_of
 
 _TYPES_BEFORE_STRINGS: Final = frozenset(["date", "time", "timestamp", "interval", "timestamptz"])
 
 
-@LEVEL_1.replaces(view_dependencies.with_renamed_constants)
-def _with_renamed_constants(
-    _: AnyFunction, dictionary: Dictionary, name: str, new_name: str, *, is_type: bool = False
-) -> Dictionary:
+@LEVEL_1.replaces(with_dependents)
+def _with_dependents(_: AnyFunction, before: Dictionary, made: Dictionary, statement: DdlStatement) -> Dictionary:
+    changes, version = changes_of(before, made, statement), made.version
+    uses = {
+        ref: [use for use in found if _was_known(before, made, ref, use)]
+        for ref, found in dropped_uses(before, made, changes).items()
+    }
+    made = without_lost(before, made, changes, uses)
+    for ref in (*changes.renamed, *changes.retyped, *changes.dropped):
+        for part, _key, reader in entries_with(made, ("columns", ref.name)):
+            if part in ("tables", "views") and reader.query and ref.name in read_relations(reader.query):
+                names = mentioned_names(parse_stored_query(reader.query))
+                if ref.kind == "relation" or ref.member in names or "*" in reader.query:
+                    LEVEL_1.refuse("changing a relation or a column under a view")
+    for ref, new_name in changes.renamed.items():
+        if ref.kind == "type" or (ref.kind == "relation" and new_name in made.sequences):
+            made = _with_renamed_constants(made, ref.name, new_name, is_type=ref.kind == "type")
+    return replace(made, version=version)
+
+
+@LEVEL_1.replaces(with_changes_followed)
+def _with_moved_names(_: AnyFunction, before: Dictionary, made: Dictionary, changes: Changes) -> Dictionary:
+    """A move to another schema never failed because of a text, and changed no regnamespace."""
+    changes = Changes({ref: name for ref, name in changes.renamed.items() if ref.kind != "schema"})
+    texts = kept_texts(before, made, changes, candidates(before, changes))
+    bound = {place: BoundDefinition(found[0], before) for place, found in texts.items()}
+    return with_new_texts(made, {place: printed_text(one, changes, made, False) for place, one in bound.items()})
+
+
+def _was_known(before: Dictionary, made: Dictionary, ref: Ref, use: Use) -> bool:
+    """A constant was a dependency only in a default, and only on a sequence that does not go with one column."""
+    if (sequence := before.sequences.get(ref.name)) is not None:
+        table, column = sequence.owned_by or ("", "")
+        return use.place == "default" and (table not in made.tables or made.tables[table].has_column(column))
+    return ref.kind == "type" or (use.place == "query" and ref.name in read_relations(use.owner.query))
+
+
+def _with_renamed_constants(dictionary: Dictionary, name: str, new_name: str, *, is_type: bool) -> Dictionary:
     """Of the relations, only a sequence is followed, and only in defaults."""
 
     def rewrite(stored: StoredText) -> str:
@@ -28,8 +79,13 @@ def _with_renamed_constants(
         found = _sequence_references(text, name) if stored.place == "default" else ()
         return replaced(text, {(token.start, token.end): quote_text(new) for token in found})
 
-    is_followed = is_type or new_name in dictionary.sequences
-    return view_dependencies.with_rewritten_users(dictionary, name, rewrite) if is_followed else dictionary
+    entries = entries_with(dictionary, ("name", name), ("type", name))
+    texts = {
+        place_of(part, key, one, Changes()): rewrite(one)
+        for part, key, value in entries
+        for one in texts_of(part, value)
+    }
+    return with_new_texts(dictionary, texts)
 
 
 def _sequence_references(text: str, name: str) -> Iterator[Token]:

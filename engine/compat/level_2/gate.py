@@ -11,7 +11,7 @@ from exdbsql.engine.compat.level_2.inventory import listed, unknown_fields, unkn
 from exdbsql.engine.compat.level_2.texts import forms_in_body, forms_in_text, is_newer_function
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.schema.catalogs.declarations import stored_system_relation
-from exdbsql.schema.changes.domain_expressions import other_types
+from exdbsql.schema.changes.type_rules import other_types
 from exdbsql.schema.lexer.stored_names import bare_name, without_prefixes
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.optional_parts import described_entry
@@ -55,7 +55,7 @@ def _entry_forms(dictionary: Dictionary, part: str, key: Any, value: Any) -> Ite
     if part == "objects" and (key.kind not in listed("objects") or stored_system_relation(key.name)):
         yield f"an owner or a privilege of {key.kind} {key.name}"
     if part == "types":
-        yield from (f"type {one.name} in a domain's expression" for _, one in other_types(dictionary, value))
+        yield from (f"type {one.name} in a domain's expression" for one in other_types(dictionary, value))
     yield from value_forms(value)
     for routine in value if part == "routines" else ():
         yield from _routine_forms(dictionary, routine)

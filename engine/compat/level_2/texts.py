@@ -20,8 +20,8 @@ from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.routines.plpgsql import parse_routine
+from exdbsql.schema.bound.binder import checked_definition
 from exdbsql.schema.catalogs.declarations import find_system_relation, stored_system_relation
-from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import Error
 from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.stored_names import bare_name
@@ -53,7 +53,7 @@ def forms_in_text(stored: StoredText, dictionary: Dictionary) -> list[str]:
         with suppress(Error):  # DDL has checked the new texts. An older one may no longer bind.
             found += _syntax(stored.text)
             with overriding(_OBSERVING):
-                routines = resolver().called_routines(stored, dictionary)
+                routines = checked_definition(stored, dictionary).routines
             for offset, tree in trees(stored.text):
                 calls = (call for call in find_all(tree, nodes.Call) if offset + call.start not in routines)
                 found += [f"function {call.name}" for call in calls if is_newer_function(call.name)]

@@ -1,7 +1,6 @@
 """Builds ``pg_depend``, from which pg_dump derives the order of a dump."""
 
 from collections.abc import Iterable, Iterator
-from itertools import chain
 
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.definitions import constraints, domain_constraints
@@ -14,21 +13,18 @@ from exdbsql.engine.query.catalog.schema_objects import listed_objects
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.engine.query.catalog.triggers import all_triggers, column_numbers
 from exdbsql.engine.query.catalog.user_operators import function_of, operand_oids
+from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.changes.collation_changes import collation_uses
-from exdbsql.schema.changes.column_mentions import mentions
 from exdbsql.schema.changes.extension_uses import dependents
-from exdbsql.schema.changes.routine_uses import Use, called
+from exdbsql.schema.changes.uses import Use
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.oids import FIRST_USER_OID
-from exdbsql.schema.model.policies import policy_query
 from exdbsql.schema.model.queries import read_relations
-from exdbsql.schema.model.references import code_references, referenced_relations
 from exdbsql.schema.model.routine_lookup import difference_function
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.schema_objects import ExtendedStatistics
-from exdbsql.schema.model.search_path import STORED_PATH, Names
-from exdbsql.schema.model.stored_texts import CODE_PARTS, StoredText, texts_of
+from exdbsql.schema.model.stored_texts import TEXT_PARTS, StoredText, texts_of
 from exdbsql.schema.model.table import Check, ForeignKey, UniqueKey
 from exdbsql.schema.types.range_types import RangeType
 
@@ -135,14 +131,10 @@ def _of_types(source: CatalogSource) -> _Edges:
 
 
 def _of_defaults(source: CatalogSource) -> _Edges:
-    for oid, table, column, text in defaults(source):
+    for oid, table, column, _ in defaults(source):
         own, name = _address("pg_attrdef", oid), source.relations[table]
         is_generated = source.columns(name)[column - 1].generated is not None
         yield own, _relation(source, name, column), "i" if is_generated else "a"
-        if is_generated:
-            yield from ((own, one, "n") for one in _columns_in(source, name, text))
-        for sequence in sorted(referenced_relations(text)):
-            yield own, _relation(source, sequence), "n"
 
 
 def _of_constraints(source: CatalogSource) -> _Edges:
@@ -152,9 +144,7 @@ def _of_constraints(source: CatalogSource) -> _Edges:
         own = _address("pg_constraint", oid)
         columns = referenced_columns(constraint.expression) if isinstance(constraint, Check) else constraint.columns
         yield from _belongs_to(source, own, table.name, columns)
-        if isinstance(constraint, Check):
-            yield from ((own, one, "n") for one in _columns(source, table.name, columns))
-        elif isinstance(constraint, UniqueKey):
+        if isinstance(constraint, UniqueKey):
             yield _relation(source, constraint.name), own, "i"
         elif isinstance(constraint, ForeignKey) and (index := source.referenced_index(constraint)) is not None:
             yield from ((own, one, "n") for one in _columns(source, constraint.parent, constraint.parent_columns))
@@ -167,9 +157,6 @@ def _of_queries(source: CatalogSource) -> _Edges:
         yield rule, _relation(source, name), "i"
         yield rule, _relation(source, name), "n"
         for read in sorted(read_relations(query)):
-            used = source.used_columns(query, read)
-            for column in used or [0]:
-                yield rule, _relation(source, read, column), "n"
             table = source.dictionary.tables.get(read)
             if table is not None and table.primary_key is not None and source.needs_primary_key(query, table):
                 yield rule, _address("pg_constraint", source.oid_of.constraint(read, table.primary_key.name)), "n"
@@ -177,12 +164,7 @@ def _of_queries(source: CatalogSource) -> _Edges:
 
 def _of_policies(source: CatalogSource) -> _Edges:
     for oid, policy in policies_in(source).items():
-        own, table = _address("pg_policy", oid), policy.relation
-        yield own, _relation(source, table), "a"
-        for query in (policy_query(table, text) for text in (policy.using, policy.check) if text):
-            for read in sorted(read_relations(query)):
-                for column in source.used_columns(query, read) or [0] * (read != table):
-                    yield own, _relation(source, read, column), "n"
+        yield _address("pg_policy", oid), _relation(source, policy.relation), "a"
 
 
 def _of_routines(source: CatalogSource) -> _Edges:
@@ -232,7 +214,6 @@ def _of_triggers(source: CatalogSource) -> _Edges:
         yield from (
             (own, _relation(source, trigger.relation, number), "n") for number in column_numbers(source, trigger)
         )
-        yield from ((own, one, "n") for one in _columns_in(source, trigger.relation, trigger.condition))
         yield from _calls(source, own, [function.routine] if function.key else [])
         if constraint:
             yield _address("pg_constraint", constraint), own, "i"
@@ -240,34 +221,25 @@ def _of_triggers(source: CatalogSource) -> _Edges:
 
 
 def _of_texts(source: CatalogSource) -> _Edges:
-    """The routines and types that stored texts use, and the relations that routines and triggers name."""
+    """The objects that stored texts use. A relation is listed only if none of its columns is."""
     known = source.dictionary
-    stored_names = Names(known, STORED_PATH)
-    for part in ("tables", "views", "indexes", "types", *CODE_PARTS) if known.routines or known.types else ():
-        created = {name: index for name, index in sorted(source.indexes.items()) if name in known.indexes}
-        for value in (created if part == "indexes" else source.listed(getattr(known, part))).values():
-            for text in texts_of(part, value):
-                own = _holder(source, text)
-                yield from _calls(source, own, chain(*called(known, text, known.routines).values()))
-                for reference in code_references(text.text):
-                    if (stored := stored_names.referenced(reference)) in known.types:
-                        yield from _types(own, source.oid_of.type(known.types[stored]))
-                    elif part in ("routines", "triggers") and stored_names.is_relation(stored):
-                        for number in _named_columns(source, text, stored) or [0]:
-                            yield own, _relation(source, stored, number), "n"
-
-
-def _named_columns(source: CatalogSource, text: StoredText, relation: str) -> list[int]:
-    """The numbers of the columns of a table or view that a routine's body names."""
-    known = source.dictionary
-    if not isinstance(text.owner, Routine) or not (relation in known.tables or relation in known.views):
-        return []
-    names = Names(known, STORED_PATH)
-    return [
-        number
-        for number, column in enumerate(source.columns(relation), 1)
-        if any(not one.is_label for one in mentions(names, text, relation, column.name))
-    ]
+    created = {name: index for name, index in sorted(source.indexes.items()) if name in known.indexes}
+    for part in TEXT_PARTS:
+        values = (created if part == "indexes" else source.listed(getattr(known, part))).values()
+        for text in (text for value in values for text in texts_of(part, value)):
+            own, used = _holder(source, text), definition_binder().bind(text, known).references
+            with_columns = {one.name for one in used if one.kind == "column"}
+            for kind, name, member in sorted(used):
+                if kind == "routine":
+                    yield from _calls(source, own, (one for one in known.routines[name] if one.signature == member))
+                elif kind == "type":
+                    yield from _types(own, source.oid_of.type(known.types[name]))
+                elif name not in known.relation_names() or text.place in ("index", "key"):
+                    continue
+                elif kind == "column":
+                    yield from ((own, one, "n") for one in _columns(source, name, [member]))
+                elif name not in with_columns:
+                    yield own, _relation(source, name), "n"
 
 
 def _holder(source: CatalogSource, text: StoredText) -> _Address:

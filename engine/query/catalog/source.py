@@ -148,10 +148,6 @@ class CatalogSource(ABC):
         """The columns of a view."""
 
     @abstractmethod
-    def used_columns(self, query: str, relation: str) -> list[int]:
-        """The numbers of the columns of a table or view that a stored query depends on."""
-
-    @abstractmethod
     def needs_primary_key(self, query: str, table: Table) -> bool:
         """Whether a stored query relies on the table's primary key to select ungrouped columns."""
 

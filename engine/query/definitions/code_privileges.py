@@ -12,7 +12,7 @@ from itertools import pairwise
 
 from exdbsql.engine.query.binder.definitions import ROW_REL, stored_expression
 from exdbsql.engine.query.ir.volatility import called_routines
-from exdbsql.schema.changes.view_dependencies import resolver
+from exdbsql.schema.bound.binder import checked_definition
 from exdbsql.schema.errors import Error
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import Token, scan
@@ -85,7 +85,7 @@ def _callees(dictionary: Dictionary, routine: Routine, candidates: list[Routine]
     """The candidates that a body may call. If its types are known only when it runs, the argument counts decide."""
     if routine.language == "sql" and not any(one in POLYMORPHIC for one in routine.types):
         with suppress(Error):
-            return resolver().called_routines(StoredText(routine.body, "body", routine, ""), dictionary).values()
+            return checked_definition(StoredText(routine.body, "body", routine, ""), dictionary).routines.values()
     tokens = list(scan(routine.body))
     if any(token.is_word("execute") for token in tokens):
         return candidates

@@ -19,6 +19,7 @@ from exdbsql.engine.query.binder.definitions import (
     new_expression,
     stored_expression,
 )
+from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.definitions.exclusion_checks import check_exclusion
 from exdbsql.engine.query.definitions.index_functions import (
     bound_condition,
@@ -32,12 +33,16 @@ from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.volatility import may_move
 from exdbsql.engine.query.semantics.operators import assigned
+from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import as_table
+from exdbsql.schema.model.routine_types import shown_type
+from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.table import Check, IndexDef, Table
 from exdbsql.schema.sqlstate import INVALID_OBJECT_DEFINITION
-from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.types.domain_types import Domain, base_and_domain
+from exdbsql.schema.types.pseudo_types import POLYMORPHIC
 from exdbsql.schema.values.session_zone import in_utc
 from exdbsql.schema.versioning.overrides import overridable
 
@@ -117,13 +122,6 @@ def _check_table(table: Table, checked: Table | None, dictionary: Dictionary) ->
                 bound_check(dictionary, table, check.expression)
 
 
-def bind_expression(text: str, dictionary: Dictionary, table: Table, column: str | None) -> None:
-    """Bind a stored expression over a row of `table`, as a value for `column` if one is given."""
-    context, node, value = stored_expression(text, dictionary, table, _ROW, "a definition")
-    if column is not None:
-        in_utc(assigned, context, node, value, table.column(column).type, column)
-
-
 def _check_index(index: IndexDef, dictionary: Dictionary) -> None:
     table = dictionary.tables[index.table]
     for part in index.columns:
@@ -199,3 +197,17 @@ def default_is_volatile(dictionary: Dictionary, table: Table, position: int) -> 
 def default_is_stable(dictionary: Dictionary, table: Table, position: int) -> bool:
     """Whether a default has the same value for all rows of a statement."""
     return may_move(bound_default(dictionary, table, position))
+
+
+def check_defaults(routine: Routine, dictionary: Dictionary) -> None:
+    """Raise the errors of binding, or 42804, unless each default fits its argument."""
+    for one in routine.arguments:
+        if one.default is None:
+            continue
+        context, node, value = new_expression(one.default, dictionary, None, 1, "DEFAULT")
+        try:
+            if one.type not in POLYMORPHIC:
+                in_utc(assigned, context, node, value, base_and_domain(routine_type(dictionary, one.type))[0], "")
+        except ProgrammingError as error:
+            message = f"argument of DEFAULT must be type {shown_type(one.type)}, not type {value.known_type.name}"
+            raise ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH) from error

@@ -208,7 +208,10 @@ class StatementContext:
         literal = self._value_of(node, slot)
         if slot is not None:
             self.slots[slot].pinned = True
-        return Const(literal.type, False, literal.value)
+        value = Const(literal.type, False, literal.value)
+        if self.name_log is not None:
+            self.name_log.strings[id(value)] = value, node.start
+        return value
 
     def _value_of(self, node: syntax.String | syntax.Number, slot: int | None) -> Literal:
         if slot is not None:
@@ -277,6 +280,8 @@ class StatementContext:
 
     def resolve(self, expr: Expr, target: SqlType, mode: str = STRICT) -> Expr:
         """Give an expression of unknown type the type `target`."""
+        if self.name_log is not None:
+            self.name_log.note_type(expr, target)
         if target.names_objects:
             return self._resolve_names(expr, target, mode)
         return self._resolve(expr, target, mode)

@@ -1,28 +1,19 @@
 """Reads an untyped literal or parameter as a value of a type such as regclass."""
 
-from contextvars import ContextVar
 from dataclasses import replace
 from typing import Final
 
 from exdbsql.engine.query.functions.conversions import NAME_CONVERSION, convert
-from exdbsql.engine.query.ir.expressions import Call, Const, Expr
+from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.object_names import read_oid
 
 _NO_OBJECT: Final = -1
-read_constants: Final[ContextVar[dict[str, str] | None]] = ContextVar("read_constants", default=None)
-"""While a definition is bound on trial, collects the type of each constant that is read as a name."""
 
 
 def read_names(text: Expr, target: SqlType, *, is_compared: bool) -> Expr:
     """`text` as a `target`. In a comparison, as in ``conrelid::regclass = 't'``, an unknown name equals no value."""
-    if (
-        isinstance(text, Const)
-        and (target.element or target).is_oid_alias
-        and (found := read_constants.get()) is not None
-    ):
-        found[text.value] = target.name
     value = convert(text, target)
     if not (is_compared and target.is_oid_alias and isinstance(value, Call) and value.name == NAME_CONVERSION):
         return value

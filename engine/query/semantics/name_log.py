@@ -5,12 +5,14 @@ from __future__ import annotations
 from dataclasses import field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.schema.bound.refs import Ref
+from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from exdbsql.engine.query.semantics.scope import Scope, Source, Visible
 
 
@@ -29,22 +31,45 @@ class Referent(NamedTuple):
     qualifier: tuple[str, ...]
     is_direct: bool
 
+    @property
+    def ref(self) -> Ref | None:
+        """The column of a table, a view or a composite type. A subquery has none."""
+        owner, names = self.source.owner if self.source else ("", ())
+        return Ref("column", owner, names[self.position]) if self.position < len(names) else None
+
 
 @lazy_dataclass()
 class NameLog:
-    """The meaning of each node that depends on the columns of a relation."""
+    """The meaning of nodes, by their offsets.
 
-    columns: dict[syntax.ColumnRef, Referent] = field(default_factory=dict)
-    stars: dict[syntax.Expression, list[Referent]] = field(default_factory=dict)
-    fields: dict[syntax.Expression, list[str]] = field(default_factory=dict)
-    joins: dict[syntax.Join, Sequence[str]] = field(default_factory=dict)
-    relations: dict[syntax.TableRef, tuple[str, Source]] = field(default_factory=dict)
-    labels: dict[syntax.Target, str] = field(default_factory=dict)
-    merged: list[Referent] = field(default_factory=list)
-    arguments: dict[syntax.Node, tuple[Any, Sequence[str]]] = field(default_factory=dict)
-    """For each name of a routine's argument, its position and the field that the name selects."""
+    Attributes:
+        joins: both sides of each column that a join merges.
+        sources: the relation of each item of FROM, and of the target of a change.
+        rows: the relation that a qualifier or a whole row names.
+        labels: the name of each select item without a label.
+        arguments: the position of the routine's argument that a name means.
+        calls: the routine, and the declared type for each argument.
+        constants: the type as which a string is read.
+        strings: each bound string with its offset, by its identity.
+        inserted: the width of each row or query that is inserted without a list of columns.
+    """
+
+    columns: dict[int, Referent] = field(default_factory=dict)
+    stars: dict[int, list[Referent]] = field(default_factory=dict)
+    joins: dict[int, list[Referent]] = field(default_factory=dict)
+    sources: dict[int, Source] = field(default_factory=dict)
+    rows: dict[int, Source] = field(default_factory=dict)
+    labels: dict[int, str] = field(default_factory=dict)
+    arguments: dict[int, Any] = field(default_factory=dict)
+    calls: dict[int, tuple[Routine, list[str]]] = field(default_factory=dict)
+    constants: dict[int, SqlType] = field(default_factory=dict)
+    strings: dict[int, tuple[Expr, int]] = field(default_factory=dict)
     inserted: dict[syntax.Node, int] = field(default_factory=dict)
-    """The width of each row or query that is inserted without a list of columns."""
+
+    def note_type(self, value: Expr, kind: SqlType) -> None:
+        """Record the type of an untyped value, if it is a string of the text."""
+        if id(value) in self.strings:
+            self.constants[self.strings[id(value)][1]] = kind
 
 
 def referent(scope: Scope, column: Visible) -> Referent:
@@ -52,7 +77,7 @@ def referent(scope: Scope, column: Visible) -> Referent:
     name, source, position = column.name, column.source, column.index
     qualifier = () if source is None or source.names[position] != name else _qualifier(scope, source, name)
     is_direct = bool(qualifier)
-    while source is not None and source.joined is not None:
+    while source is not None and source.joined is not None and not source.owner[0]:
         inner = source.joined[position]
         source, position, is_direct = inner.source, inner.index, False
     return Referent(name, source, position, qualifier, is_direct)

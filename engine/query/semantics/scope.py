@@ -14,15 +14,17 @@ from typing import NamedTuple
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import AggregateCall, Origin
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.engine.query.semantics.name_log import referent
+from exdbsql.engine.query.semantics.name_log import Referent, referent
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Hint
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, split_name
 from exdbsql.schema.model.oids import Oids
+from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import SqlType
 
 
@@ -50,6 +52,8 @@ class Source:
         system: set for a table that has the columns ``ctid``, ``xmin`` and ``xmax``.
         row_type: the composite type of the rows of a view or a function.
         used: if set, collects the positions of the columns that the statement refers to.
+        item: the node that brings it into the statement.
+        fields_of: the composite type whose fields are its first columns.
     """
 
     alias: str
@@ -68,10 +72,20 @@ class Source:
     system: SystemColumns | None = None
     row_type: SqlType | None = None
     used: set[int] | None = None
+    item: syntax.FromItem | None = None
+    fields_of: SqlType | None = None
 
     def __post_init__(self) -> None:
         if self.table is not None:
             self.schemas = schemas_of(self.table)
+
+    @property
+    def owner(self) -> tuple[str, Sequence[str]]:
+        """The stored name of the relation or type that defines its columns, and their names there."""
+        if self.table is not None:
+            return self.table.name, self.table.column_names
+        kind = self.row_type or self.fields_of
+        return (relation_of(kind.name), kind.shape.names) if isinstance(kind, Composite) else ("", ())
 
     def column(self, index: int) -> Expr:
         """The expression for a column that the statement refers to."""
@@ -195,6 +209,8 @@ class Scope:
         if self.context.variables is not None and isinstance(node, syntax.Star):
             source = self._record_variable(node, source) or source
         if source is not None:
+            if self.context.name_log is not None:
+                self.context.name_log.rows[node.start] = source
             return source
         known = [s for scope in self.outwards() for s in (*scope.relations, *scope.out_of_reach)]
         if any(alias == s.alias or (s.table is not None and alias == bare_name(s.table.name)) for s in known):
@@ -219,7 +235,9 @@ class Scope:
         if found[0].type.attributes is None:
             raise self.context.error(node, "record type has not been registered", sqlstate.WRONG_OBJECT_TYPE)
         fields = [Visible(name, None, 0, value) for name, value in self.context.variable_fields(found[0])]
-        return joined_source(node.parts[-1], self.context.new_rel(), fields, [one.name for one in fields])
+        source = joined_source(node.parts[-1], self.context.new_rel(), fields, [one.name for one in fields])
+        source.fields_of = found[0].type
+        return source
 
     def origin(self, expr: Expr) -> Origin | None:
         """The origin of an expression that is an unconverted column of this scope or an enclosing one."""
@@ -285,7 +303,7 @@ class Scope:
 
     def _column(self, node: syntax.ColumnRef, column: Visible) -> Expr:
         if self.context.name_log is not None:
-            self.context.name_log.columns[node] = referent(self, column)
+            self.context.name_log.columns[node.start] = referent(self, column)
         return column.expr()
 
     def _scalar(self, alias: str) -> Expr | None:
@@ -328,3 +346,9 @@ def table_source(table: Table, alias: str, rel: int) -> Source:
         [not (c.not_null or c.name in key) for c in table.columns],
         table,
     )
+
+
+def field_referents(kind: SqlType) -> list[Referent]:
+    """The fields of a value, for the `NameLog`."""
+    source = Source("", 0, tuple(name for name, _ in kind.attributes or ()), (), [], fields_of=kind)
+    return [Referent(name, source, at, (), True) for at, name in enumerate(source.names)]

@@ -4,7 +4,7 @@ from dataclasses import replace
 from functools import partial
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
-from exdbsql.engine.query.definitions.date_literals import with_iso_dates
+from exdbsql.engine.query.bound.literals import with_iso_dates
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.declarations import stored_system_relation

@@ -9,6 +9,7 @@ from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.syntax.materialized_view_syntax import Materialize
 from exdbsql.engine.ddl.truncation import delete_each_row
 from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.query.bound.literals import with_iso_dates, with_name_casts
 from exdbsql.engine.query.catalog.view_text import column_positions
 from exdbsql.engine.query.functions.conversions import is_padded, unpadded_rows
 from exdbsql.engine.query.functions.output_forms import with_names_of_oids
@@ -86,7 +87,9 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
         f"{quote_name(name)} {stored_type_sql(kind)}{collate_sql(column.collation)}"
         for name, kind, column in zip(names, types, columns, strict=True)
     )
-    resolved, _ = resolved_ddl(f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {query}", session.names)
+    view = f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {query}"
+    resolved, _ = resolved_ddl(view if in_startup_schema() else with_name_casts(view, session.names), session.names)
+    resolved = resolved if in_startup_schema() else with_iso_dates(resolved, session.dictionary)
     (made,) = parse_ddl(resolved, session.dictionary.all_types)
     assert isinstance(made, CreateView)
     name, storage = quote_name(session.names.new(statement.name)), storage_clause(statement.storage)

@@ -13,12 +13,12 @@ from exdbsql.commands.context import CommandSession
 from exdbsql.commands.planning.statement_cache import DdlText
 from exdbsql.engine.query.binder.changes.triggers import bound_condition
 from exdbsql.engine.query.definitions.code_privileges import expression_requirements
-from exdbsql.engine.query.definitions.routine_resolution import check_defaults
+from exdbsql.engine.query.definitions.expression_checks import check_defaults
 from exdbsql.engine.routines.compiler import validate_routine
 from exdbsql.schema.changes.policy_entries import find_policy
 from exdbsql.schema.changes.routine_entries import current
 from exdbsql.schema.changes.routine_rules import completed
-from exdbsql.schema.changes.routine_uses import all_uses, described
+from exdbsql.schema.changes.uses import all_uses, described
 from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.lexer.identifiers import split_identifiers
 from exdbsql.schema.lexer.stored_names import (

@@ -23,9 +23,8 @@ from exdbsql.common.result import ColumnInfo, Parameters, Row, Shape
 from exdbsql.common.statement_arguments import check_text
 from exdbsql.engine.mvcc.base.generated_code import define
 from exdbsql.engine.mvcc.tables.catalog import Catalog
+from exdbsql.engine.query.bound.literals import with_iso_dates, with_name_casts
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
-from exdbsql.engine.query.definitions.date_literals import with_iso_dates
-from exdbsql.engine.query.definitions.name_literals import with_name_casts
 from exdbsql.engine.query.functions.output_forms import with_output_forms
 from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.prepare import Bound, Planner

@@ -1,10 +1,10 @@
 """Applies CREATE TABLE ... PARTITION OF, ATTACH PARTITION and DETACH PARTITION. The engine validates the rows."""
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.bound.binder import checked_definition, definition_binder
 from exdbsql.schema.changes.partitions.bounds import stored_bound
 from exdbsql.schema.changes.partitions.copies import copy_member, copy_trigger, members_of
 from exdbsql.schema.changes.partitions.steps import Steps
-from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.conflict_policy import NO_POLICY
@@ -14,6 +14,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_members import row_triggers
 from exdbsql.schema.model.partition_tree import ancestors_of, default_partition, subtree_of
 from exdbsql.schema.model.partitions import Bound, PartitionOf
+from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.model.table_rules import with_constraint_names
 from exdbsql.schema.structures.copies import replace
@@ -48,8 +49,8 @@ def attach(steps: Steps, parent: Table, name: str, bound: Bound) -> None:
     table = _ordinary_table(dictionary, name)
     _check_attachable(dictionary, parent, table)
     steps.place(name, PartitionOf(parent.name, stored_bound(dictionary, parent, name, bound)))
-    _check_columns(parent, table)
-    _check_constraints(parent, table)
+    _check_columns(dictionary, parent, table)
+    _check_constraints(dictionary, parent, table)
     for member in members_of(dictionary, parent.name).values():
         copy_member(steps, parent.name, member, name)
     for trigger in row_triggers(dictionary, parent.name).values():
@@ -83,7 +84,7 @@ def _check_views(dictionary: Dictionary, detached: Table) -> None:
     """A view is stored as text, so it can no longer pass these rows as those of their former parent."""
     for view in (view for one in subtree_of(dictionary, detached) for view in dictionary.views_reading(one.name)):
         try:
-            resolver().resolved_query(view.query, dictionary)
+            checked_definition(StoredText(view.query, "query", view), dictionary)
         except ProgrammingError as error:
             message = f"cannot detach {detached.name} while view {view.name} converts its rows"
             hint = "Cast the rows explicitly in the view."
@@ -113,7 +114,7 @@ def _check_attachable(dictionary: Dictionary, parent: Table, table: Table) -> No
             )
 
 
-def _check_columns(parent: Table, table: Table) -> None:
+def _check_columns(dictionary: Dictionary, parent: Table, table: Table) -> None:
     own = {column.name: column for column in table.columns}
     for name in sorted(own.keys() - set(parent.column_names)):
         message = f'table "{table.name}" contains column "{name}" not found in parent "{parent.name}"'
@@ -121,32 +122,36 @@ def _check_columns(parent: Table, table: Table) -> None:
     for column in parent.columns:
         if column.name not in own:
             raise _mismatch(f'child table is missing column "{column.name}"')
-        _check_column(table, own[column.name], column)
+        _check_column(dictionary, table, own[column.name], column)
 
 
-def _check_column(table: Table, own: Column, wanted: Column) -> None:
+def _check_column(dictionary: Dictionary, table: Table, own: Column, wanted: Column) -> None:
     if (own.type, own.domain) != (wanted.type, wanted.domain):
         raise _mismatch(f'child table "{table.name}" has different type for column "{own.name}"')
     if own.collation != wanted.collation:
         message = f'child table "{table.name}" has different collation for column "{own.name}"'
         raise ProgrammingError(message, sqlstate=sqlstate.COLLATION_MISMATCH)
+    is_same = definition_binder().same_expression
     for is_wrong, problem in (
         (wanted.not_null and not own.not_null, "must be marked NOT NULL"),
         (wanted.generated and not own.generated, "must be a generated column"),
         (own.generated and not wanted.generated, "must not be a generated column"),
-        (own.generated != wanted.generated, "has a conflicting generation expression"),
+        (
+            own.generated and wanted.generated and not is_same(own.generated, wanted.generated, table, dictionary),
+            "has a conflicting generation expression",
+        ),
     ):
         if is_wrong:
             raise _mismatch(f'column "{own.name}" in child table {problem}')
 
 
-def _check_constraints(parent: Table, table: Table) -> None:
+def _check_constraints(dictionary: Dictionary, parent: Table, table: Table) -> None:
     own = {bare_name(check.name): check for check in table.checks}
     for check in parent.checks:
         name = bare_name(check.name)
         if name not in own:
             raise _mismatch(f'child table is missing constraint "{name}"')
-        if own[name].expression != check.expression:
+        if not definition_binder().same_expression(own[name].expression, check.expression, table, dictionary):
             raise _mismatch(f'child table "{table.name}" has different definition for check constraint "{name}"')
         if check.is_valid and not own[name].is_valid:
             message = f'constraint "{name}" conflicts with NOT VALID constraint on child table "{table.name}"'

@@ -75,18 +75,11 @@ def test_definitions_are_stored_in_iso(sessions):
     assert "'2025-04-03'" in rows(mdy, query)[0][0]
 
 
-@pytest.mark.parametrize(
-    "ddl",
-    [
-        "CREATE INDEX ON t ((s::date))",
-        "ALTER TABLE t ADD days date[] DEFAULT '{3/4/2025}'",
-    ],
-)
-def test_what_each_node_computes_reads_only_iso(sessions, ddl):
+def test_what_each_node_computes_reads_only_iso(sessions):
     sessions[0].execute("INSERT INTO t VALUES ('2025-01-01', '3/4/2025')")
     for con in sessions:
         with pytest.raises(exdbsql.DataError, match="only ISO 8601"):
-            con.execute(ddl)
+            con.execute("CREATE INDEX ON t ((s::date))")
 
 
 def test_index_keys_ignore_the_output_style(sessions):

@@ -145,8 +145,6 @@ def test_notices(database, script, notice):
         "CREATE FUNCTION f() RETURNS int AS 'return 1' LANGUAGE plpython3u",
         "CREATE FUNCTION f() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END'",
         "CREATE TEMP TABLE s (a int); CREATE FUNCTION f(s) RETURNS int RETURN 1",
-        f"CREATE FUNCTION one(numeric) RETURNS int RETURN 2; CREATE VIEW v AS SELECT one(1); {ONE}",
-        "CREATE TYPE c AS (a int); CREATE FUNCTION f(c) RETURNS int RETURN $1.a; ALTER TYPE c RENAME ATTRIBUTE a TO b",
     ],
 )
 def test_refusals(database, script):
@@ -226,10 +224,14 @@ def test_a_body_that_returns_the_rows_of_a_table_follows_its_columns():
         assert connection.execute("SELECT * FROM f()").fetchall() == [(1, 2)]
 
 
-@pytest.mark.parametrize("query", ["SELECT x::text FROM t x", "SELECT (SELECT x FROM t u) FROM u"])
-def test_a_column_that_would_hide_a_name_of_a_body_is_refused(query):
+@pytest.mark.parametrize(
+    ("query", "result"), [("SELECT x::text FROM t x", "(1,)"), ("SELECT (SELECT x FROM t u) FROM u", "1")]
+)
+def test_a_new_column_hides_no_name_of_a_body(query, result):
     with closing(exdbsql.connect()) as connection:
         for sql in ("TABLE t (a int)", "TABLE u (x text)", f"FUNCTION f() RETURNS text RETURN ({query})"):
             connection.execute(f"CREATE {sql}")
-        with pytest.raises(exdbsql.NotSupportedError, match=r"would change the meaning of function f\(\)"):
-            connection.execute("ALTER TABLE t ADD x text")
+        for table in "tu":
+            connection.execute(f"INSERT INTO {table} VALUES (1)")
+        connection.execute("ALTER TABLE t ADD x text")
+        assert connection.execute("SELECT f()").fetchone() == (result,)

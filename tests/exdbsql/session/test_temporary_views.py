@@ -101,3 +101,11 @@ def test_ddl_that_arrives_in_a_snapshot(script, has_ids, is_kept):
             assert con.execute("SELECT * FROM w").fetchall() == ROWS
         else:
             assert con.execute(LISTED).fetchall() == []
+
+
+def test_a_view_follows_functions_and_labels(owner, connect, query):
+    run(owner, "CREATE FUNCTION f(bigint) RETURNS int RETURN 1; CREATE TEMP VIEW called AS SELECT f(0), 'x'::s.e")
+    other = connect()
+    run(other, "ALTER FUNCTION f RENAME TO g; CREATE FUNCTION g(int) RETURNS int RETURN 2")
+    run(other, "ALTER TYPE s.e RENAME VALUE 'x' TO 'y'; ALTER TYPE s.e ADD VALUE 'x'")
+    assert query(owner, "SELECT f, e FROM called") == [(1, "y")]

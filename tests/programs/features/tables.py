@@ -3,7 +3,6 @@
 from .. import values
 from ..catalog import Column
 from ..generator import feature, listed
-from ..known import DEFAULT_SURVIVES_NEW_TYPE
 from .changes import copy, insert
 
 MOST_TABLES = 4
@@ -112,8 +111,7 @@ def change_type(g, table):
         return f"ALTER {column} DROP DEFAULT, ALTER {column} TYPE {new.type} USING {using}"
     family = next((family for family in values.FAMILIES if column.type in family), values.STRINGS[:2])
     new = g.pick(each for each in (*family, "text", "text") if each != column.type)
-    first = "" if {column.type, new} <= DEFAULT_SURVIVES_NEW_TYPE else f"ALTER {column} DROP DEFAULT, "
-    return f"{first}ALTER {column} TYPE {new}{g.maybe(f' USING {column}::{new}', 0.3 * may_use)}"
+    return f"ALTER {column} TYPE {new}{g.maybe(f' USING {column}::{new}', 0.3 * may_use)}"
 
 
 def change_column(g, table):

@@ -72,7 +72,7 @@ class ChangeBinder:
 
     def __init__(self, queries: QueryBinder, node: syntax.Change, privilege: str | None) -> None:
         self.context = context = queries.context
-        self.queries = queries
+        self.queries, self._item = queries, node.table
         self.views = views = TargetViews(context, node.table, [privilege] if privilege else _merge_events(node))
         self.scan: Plan
         if isinstance(views.base, Table):
@@ -90,6 +90,8 @@ class ChangeBinder:
         self.row, self.shown = _checked_row(context, self.table), self.target
         if views.layers:
             self._apply_views(node)
+        if context.name_log is not None:
+            context.name_log.sources[node.table.start] = views.row(self._written()).source
 
     def _read_view(self, node: syntax.Change, view: View) -> None:
         """Set `target` and `scan`. SELECT on the view is required only if the statement reads a column."""
@@ -119,6 +121,7 @@ class ChangeBinder:
     def _source(self, alias: str, rel: int) -> Source:
         """A source for rows of the target. A reference to one of its columns requires SELECT."""
         source = table_source(self.table, alias, rel)
+        source.item = self._item
         source.on_read = lambda: self.views.require("SELECT")
         return source
 
@@ -217,7 +220,7 @@ class ChangeBinder:
             raise context.error(node, message, sqlstate.SYNTAX_ERROR)
         self.views.require("UPDATE")
         excluded = self._source("excluded", context.new_rel())
-        excluded.nullable = [True] * len(table.columns)
+        excluded.nullable, excluded.item = [True] * len(table.columns), None
         absent = Column(INTEGER, False, excluded.rel, -1, "system column")
         if self.views.layers:  # A view may list system columns, which a proposed row lacks.
             excluded.system = SystemColumns(absent, leaf=absent)

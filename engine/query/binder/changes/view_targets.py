@@ -98,7 +98,7 @@ class TargetViews:
         for layer in reversed(self.layers):
             source, condition = in_utc(bind_stored, self._bound, layer, source)
             conditions += [] if condition is None else [(layer.view, condition)]
-        return ViewRow(replace(source, alias=stored.alias, on_read=stored.on_read), conditions)
+        return ViewRow(replace(source, alias=stored.alias, on_read=stored.on_read, item=stored.item), conditions)
 
     def _bound(self, layer: SimpleView, below: Source) -> tuple[Source, Expr | None]:
         context, query = self._context, layer.query

@@ -82,6 +82,7 @@ class FunctionsInFrom:
         source.is_scalar = is_scalar and not (node.with_ordinality and alias is not None and alias.columns)
         if (kind := first.call.type) is not None and kind.is_composite and len(columns) == len(kind.attributes or ()):
             source.row_type = kind
+        source.fields_of = kind if len(functions) == 1 else None
         widths = tuple(len(f.columns) for f in functions)
         return FunctionScan(rel, tuple(f.call for f in functions), widths, name, node.with_ordinality)
 

@@ -64,10 +64,17 @@ class FromBinder:
     @recursive
     def item(self, node: syntax.FromItem) -> Plan:
         """One item of FROM, added to the scope."""
-        if isinstance(node, syntax.TableRef):
-            return self._table(node) if node.sample is None else sampled(self, self._table(node), node.sample)
         if isinstance(node, syntax.Join):
             return JoinBinder(self).bind(node)
+        plan = self._relation(node)
+        if self.context.name_log is not None:
+            source = self.context.name_log.sources[node.start] = self.scope.relations[-1]
+            source.item = node
+        return plan
+
+    def _relation(self, node: syntax.FromItem) -> Plan:
+        if isinstance(node, syntax.TableRef):
+            return self._table(node) if node.sample is None else sampled(self, self._table(node), node.sample)
         if isinstance(node, syntax.DerivedTable):
             return self._derived(node)
         assert isinstance(node, syntax.FunctionTable)
@@ -96,10 +103,7 @@ class FromBinder:
         if system is not None:
             return system
         view = self.context.view(node)
-        plan = self._stored_table(alias, rel, node) if view is None else self.view(view, alias, rel, node)
-        if self.context.name_log is not None:
-            self.context.name_log.relations[node] = self.context.relation_name(node), self.scope.relations[-1]
-        return plan
+        return self._stored_table(alias, rel, node) if view is None else self.view(view, alias, rel, node)
 
     def _stored_table(self, alias: str, rel: int, node: syntax.TableRef) -> Plan:
         table = self.context.table(node)

@@ -107,7 +107,7 @@ class JoinBinder:
         names = node.using or [v.name for v in left if any(v.name == other.name for other in right)]
         log = self._context.name_log
         if log is not None:
-            log.joins[node] = names
+            log.joins[node.start] = []
         binder = ExpressionBinder(self._context, self._scope, self._owner.queries, "JOIN/USING")
         conditions: list[Expr] = []
         merged: list[Visible] = []
@@ -120,7 +120,7 @@ class JoinBinder:
             conditions.append(operators.comparison(self._context, node, "==", a.expr(), b.expr()))
             merged.append(self._merged(node, a, b))
             if log is not None:
-                log.merged += [referent(self._scope, side) for side in (a, b)]
+                log.joins[node.start] += [referent(self._scope, side) for side in (a, b)]
             left = [v for v in left if v is not a]
             right = [v for v in right if v is not b]
         visible[first:] = [*merged, *left, *right]

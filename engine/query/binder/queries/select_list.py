@@ -23,7 +23,7 @@ def bind_targets(binder: ExpressionBinder, targets: Sequence[syntax.Target]) -> 
             if _names_column(target.value):
                 columns[0].origin = binder.scope.origin(expr)
             if binder.context.name_log is not None and target.label is None:
-                binder.context.name_log.labels[target] = columns[0].name
+                binder.context.name_log.labels[target.start] = columns[0].name
         outputs += columns
     return outputs
 
@@ -48,7 +48,7 @@ def expanded_star(binder: ExpressionBinder, node: syntax.Expression) -> list[Out
         if not scope.sources:
             raise binder.context.error(node, "SELECT * with no tables specified is not valid", sqlstate.SYNTAX_ERROR)
         if scope.context.name_log is not None:
-            scope.context.name_log.stars[node] = [referent(scope, column) for column in scope.visible]
+            scope.context.name_log.stars[node.start] = [referent(scope, column) for column in scope.visible]
         fields: list[tuple[str, Expr]] | None = [(column.name, column.expr()) for column in scope.visible]
     else:
         fields = records.star_fields(binder, node)

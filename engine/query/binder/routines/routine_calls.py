@@ -26,7 +26,6 @@ from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.model.access import Requirement, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import note_call
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.types.domain_types import base_and_domain
@@ -86,12 +85,13 @@ def resolved_call(
     """The types of a call, and a converted value for each parameter. It records the privileges."""
     context, (routine, found, given) = binder.context, match
     context.called[node] = routine
-    if context.session_names is None and not context.inlining:  # Other contexts have the text of another definition.
-        note_call(node.start, routine)
     context.requirements.append(Requirement(routine.key, "EXECUTE", ""))
     if node.schema is not None and not context.names.path.is_stored:
         context.requirements.append(Requirement(schema_key(routine.name), "USAGE", ""))
     parameters = parameters_of(routine, with_outputs=True)
+    if context.name_log is not None:
+        declared = [one.type.removesuffix("[]" * (found.is_expanded and one.mode == "variadic")) for one in parameters]
+        context.name_log.calls.setdefault(node.start, (routine, [declared[at] for at in found.positions]))
     entries = list(zip(found.positions, found.types, given, strict=True))
     for at, parameter in enumerate(parameters):
         if at not in found.positions:

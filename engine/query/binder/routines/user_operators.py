@@ -103,6 +103,8 @@ def applied(binder: ExpressionBinder, node: syntax.Operation, *args: Expr) -> Ex
     operator = found.routine
     assert operator is not None and operator.operation is not None
     context.called[node] = operator
+    if context.name_log is not None:
+        context.name_log.calls[node.start] = operator, [one.type for one in operator.inputs]
     if (trial := current_trial.get()) is not None and node.site is not None:
         trial.chosen[node.site] = operator.name
     if node.name and not context.names.path.is_stored:

@@ -9,7 +9,7 @@ from exdbsql.engine.query.ir.expressions import Call, Expr, Param
 from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan
 from exdbsql.engine.query.semantics.collation_derivation import with_collation, with_implicit_collation
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.engine.query.semantics.scope import Scope
+from exdbsql.engine.query.semantics.scope import Scope, field_referents
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.syntax import nodes as syntax
@@ -47,7 +47,9 @@ def column_or_variable(scope: Scope, node: syntax.ColumnRef | syntax.Star, bind_
         message = f'record "{node.parts[count - 1]}" has no field "{node.parts[-1]}"'
         raise context.error(node, message, sqlstate.UNDEFINED_COLUMN)
     if context.name_log is not None:
-        context.name_log.arguments[node] = variable.key, node.parts[count:]
+        context.name_log.arguments[node.start] = variable.key
+        if count < len(node.parts):
+            context.name_log.columns[node.start] = field_referents(variable.type)[fields.index(node.parts[-1])]
     if count == len(node.parts):
         value = context.variable(variable)
         if variable.collation and (count > 1 or variable.collation in context.dictionary.collations):

@@ -87,7 +87,11 @@ def array_for(binder: ExpressionBinder, node: syntax.Array, target: SqlType) -> 
     if not is_uniform or any(isinstance(e, syntax.Parameter) for e in node.elements):
         nested = any(e.type is not None and e.type.is_array for e in elements)
         elements = [operators.cast(binder.context, node, e, target if nested else target.element) for e in elements]
-    return structures.array_of_elements(binder, node, elements)
+    made = structures.array_of_elements(binder, node, elements)
+    if (log := binder.context.name_log) is not None and not target.names_objects:
+        for element in elements:
+            log.note_type(element, target.element)
+    return made
 
 
 def _interval_literal(context: StatementContext, node: syntax.String, target: SqlType) -> Expr:

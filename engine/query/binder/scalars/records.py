@@ -16,7 +16,7 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.engine.query.semantics.partition_rows import as_parent_row, by_name, have_same_columns
-from exdbsql.engine.query.semantics.scope import Source, Visible
+from exdbsql.engine.query.semantics.scope import Source, Visible, field_referents
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema import sqlstate
 from exdbsql.schema.model.row_types import row_type
@@ -116,6 +116,8 @@ def field(binder: ExpressionBinder, node: syntax.Field) -> Expr:
         if record.known_type.is_composite:
             message = f'column "{node.name}" not found in data type {record.known_type.name}'
         raise binder.context.error(node, message, sqlstate.UNDEFINED_COLUMN)
+    if (log := binder.context.name_log) is not None:
+        log.columns.update((node.start, one) for one in field_referents(record.known_type) if one.name == node.name)
     return matches[0]
 
 
@@ -141,7 +143,7 @@ def star_fields(binder: ExpressionBinder, node: syntax.Expression) -> list[tuple
                 raise binder.context.error(node, "the fields of this record are not known", sqlstate.WRONG_OBJECT_TYPE)
             fields = _fields(binder.context, node, record)
             if binder.context.name_log is not None and record.known_type.is_composite:
-                binder.context.name_log.fields[node] = [name for name, _ in fields]
+                binder.context.name_log.stars[node.start] = field_referents(record.known_type)
             return fields
     else:
         source = whole_rows.source_of(binder, node) if isinstance(node, syntax.Star) else None
@@ -149,7 +151,7 @@ def star_fields(binder: ExpressionBinder, node: syntax.Expression) -> list[tuple
         return None
     columns = [Visible(name, source, i) for i, name in enumerate(source.names)]
     if binder.context.name_log is not None:
-        binder.context.name_log.stars[node] = [referent(binder.scope, column) for column in columns]
+        binder.context.name_log.stars[node.start] = [referent(binder.scope, column) for column in columns]
     return [(column.name, column.expr()) for column in columns]
 
 

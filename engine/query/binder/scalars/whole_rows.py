@@ -39,7 +39,7 @@ def source_of(binder: ExpressionBinder, node: syntax.Expression) -> Source | Non
     if isinstance(node, syntax.Star) and node.parts:
         return binder.scope.qualifier(node.parts, node)
     if isinstance(node, syntax.ColumnRef) and len(node.parts) == 1 and not binder.scope.sees(node.parts[0]):
-        return binder.scope.source(node.parts[0])
+        return binder.scope.source(node.parts[0]) and binder.scope.qualifier(node.parts, node)
     return None
 
 

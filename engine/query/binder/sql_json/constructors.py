@@ -73,10 +73,7 @@ def _array_of_query(binder: ExpressionBinder, node: syntax.Call, clauses: syntax
     call = replace(node, name="json_arrayagg", args=[value])
     source = syntax.DerivedTable(at, syntax.Alias(at, "q", [syntax.ColumnDefinition(at, "a")], at), arg.query, False)
     query = syntax.Select(at, targets=[syntax.Target(at, call, node.name, at, at)], from_=[source])
-    made = binder.bind(syntax.Subquery(at, query))
-    if binder.context.name_log is not None:
-        del binder.context.name_log.columns[column]  # The text of the view does not have it.
-    return made
+    return binder.bind(syntax.Subquery(at, query))
 
 
 def _operands(binder: ExpressionBinder, node: syntax.Call) -> list[syntax.Expression]:

@@ -16,8 +16,8 @@ from exdbsql.engine.query.ir.plan import output_columns
 from exdbsql.engine.query.semantics.collation_keys import result_collations
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, table_source
+from exdbsql.schema.bound.binder import definition_binder, explicit_query
 from exdbsql.schema.catalogs.declarations import relations_in
-from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.statements import split_statements
 from exdbsql.schema.lexer.stored_names import bare_name, split_name
@@ -93,15 +93,6 @@ class BoundSource(CatalogSource):
         except _UNBOUND:
             return frozenset()
 
-    def used_columns(self, query: str, relation: str) -> list[int]:
-        if relation not in self.dictionary.tables and relation not in self.dictionary.views:
-            return []
-        try:
-            used = resolver().used_columns(query, self.dictionary, relation)
-        except _UNBOUND:
-            return []
-        return [number for number, column in enumerate(self.columns(relation), 1) if column.name in used]
-
     def needs_primary_key(self, query: str, table: Table) -> bool:
         if "GROUP BY" in query.upper():
             tables = self.dictionary.tables.set(table.name, replace(table, primary_key=None))
@@ -163,13 +154,15 @@ class BoundSource(CatalogSource):
 
     def _statement_sql(self, text: str, routine: Routine | None = None) -> str:
         if self.names.extensions:
-            text = resolver().qualified_statement(text, routine, self.names)
+            text = definition_binder().qualified_statement(text, routine, self.names)
         return shown_text(text, self.names)
 
     def query_sql(self, name: str) -> str:
         if not self._query_columns(name):
             return f" {shown_text(self._query(name), self.names)};"
-        query = self._statement_sql(resolver().resolved_query(self._query(name), self.dictionary))
+        query = self._statement_sql(
+            explicit_query(self.dictionary.views.get(name) or self.dictionary.tables[name], self.dictionary)
+        )
         own, declared = ([c.name for c in columns] for columns in (self._query_columns(name), self.columns(name)))
         return f" {with_column_names(query, own, declared)};"
 

@@ -1,0 +1,103 @@
+"""Spells the definitions that a start-up schema alters as release 0.3.0 did, because stored data has that spelling."""
+
+from exdbsql.engine.query.bound.binding import column_names
+from exdbsql.engine.query.bound.definition import BoundDefinition
+from exdbsql.engine.query.bound.explicit import explicit_text
+from exdbsql.engine.query.bound.printer import Printer
+from exdbsql.engine.query.semantics.scope import Source
+from exdbsql.schema.bound.changes import Changes
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.tokens import tokenize
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.tree import walk
+
+
+def released_text(bound: BoundDefinition, changes: Changes, after: Dictionary) -> tuple[BoundDefinition, str]:
+    """An equivalent definition in the old dictionary, and its text for the new one."""
+    stored, before = bound.stored, bound.dictionary
+    if stored.place == "body":
+        body = _Body(stored, before)
+        return body, _BodyPrinter(body, changes, after, False).text()
+    read = {source.owner[0] for source in bound.log.sources.values() if isinstance(source.item, syntax.TableRef)}
+    read = (read - {""}) | ({stored.owner.relation} if stored.place == "policy" else set())
+    altered = {
+        name
+        for name in read
+        if bare_name(name) != bare_name(changes.name(name))
+        or (name in changes.reshaped and column_names(name, before) != column_names(name, after))
+    }
+    lists_fields = ").*" in stored.text and any(
+        one.kind == "column" and one.name in changes.reshaped for one in bound.references
+    )
+    if not (altered or lists_fields):
+        return bound, Printer(bound, changes, after, False).text()
+    outside = walk(bound.roots[0], lambda node: not isinstance(node, syntax.Query))  # The own columns of a policy.
+    edits = {(one.start, one.end): quote_name(one.parts[-1]) for one in outside if isinstance(one, syntax.ColumnRef)}
+    bound = BoundDefinition(stored._replace(text=bound.edited(edits)), before) if stored.place == "policy" else bound
+    bound = BoundDefinition(stored._replace(text=explicit_text(bound, Changes(), before)), before)
+    printer = _QueryPrinter(bound, changes, after, True)
+    printer.altered = altered
+    return bound, printer.text()
+
+
+def _has_bare_use(bound: BoundDefinition, name: str) -> bool:
+    return any(node.parts == (name,) for node in bound.all(syntax.ColumnRef))
+
+
+class _QueryPrinter(Printer):
+    altered: set[str]
+
+    def keeps_alias(self, old: str, new: str) -> bool:
+        bound = self._bound
+        has_system_column = any(len(one.parts) > 1 and one not in bound.columns for one in bound.all(syntax.ColumnRef))
+        has_rows = _has_bare_use(bound, old) or any(one.parts for one in bound.all(syntax.Star))
+        return super().keeps_alias(old, new) or has_rows or has_system_column
+
+    def _item(self, item: syntax.FromItem, source: Source) -> None:
+        super()._item(item, source)
+        if isinstance(item, syntax.TableRef) and source.owner[0] in self.altered:
+            if (name := self._changes.name(source.owner[0])) != source.owner[0] and name in self._mentioned:
+                self._edits[item.start, item.end] = f"public.{quote_name(name)}"
+            start, end = span = (item.alias.start, item.alias.end) if item.alias else (item.end, item.end)
+            self._edits[span] = " " + self._edits.pop(span, self._bound.text[start:end]).lstrip().removeprefix("AS ")
+            self._edits |= {(item.end, start): ""} if start > item.end else {}
+
+
+class _Body(BoundDefinition):
+    """Its ``*`` and the names of its results follow the columns."""
+
+    def is_equivalent(self, other: BoundDefinition, changes: Changes) -> bool:
+        return _of_objects(self, changes) == _of_objects(other, Changes())
+
+
+def _of_objects(bound: BoundDefinition, changes: Changes) -> list[object]:
+    results = {
+        *bound.stars,
+        *bound.all(syntax.Target),
+        *(node for node, (_, one) in bound.columns.items() if not one.ref),
+    }
+    return [meant for node, meant in bound.meaning(changes) if node not in results]
+
+
+class _BodyPrinter(Printer):
+    def keeps_alias(self, old: str, new: str) -> bool:
+        nodes = self._bound.nodes
+        locks = any(one.parts == (old,) for clause in self._bound.all(syntax.LockingClause) for one in clause.tables)
+        return locks or any(old in one.parts[:2] for one in nodes if isinstance(one, syntax.ColumnRef | syntax.Star))
+
+    def _columns(self) -> None:
+        """A renamed column also renames the labels and the sort keys that have its name."""
+        super()._columns()
+        bound, log = self._bound, self._bound.log
+        self._gone = [(at, name) for at, name in self._gone if at in log.calls]
+        names = {
+            ref.member: new
+            for ref, new in self._changes.renamed.items()
+            if ref.kind == "column" and ref in bound.references
+        }
+        keys = (one for one in bound.all(syntax.ColumnRef) if len(one.parts) == 1 and one.start not in log.arguments)
+        tokens = [bound.token(one.start) for one in keys if not (one in bound.columns and bound.columns[one][1].ref)]
+        tokens += [tokenize(bound.text[: one.end])[-1] for one in bound.all(syntax.Target) if one.label]
+        self._edits |= {(one.start, one.end): quote_name(names[one.value]) for one in tokens if one.value in names}

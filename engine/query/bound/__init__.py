@@ -1,0 +1,1 @@
+"""Binds the text of any definition, and prints it for another dictionary."""

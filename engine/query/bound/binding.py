@@ -1,0 +1,131 @@
+"""Runs the binder over a stored text of any kind, in the scope of its place."""
+
+from typing import Final
+
+from exdbsql.engine.query.bind_statement import bound_parts
+from exdbsql.engine.query.binder.changes.triggers import view_as_table
+from exdbsql.engine.query.binder.definitions import selected
+from exdbsql.engine.query.binder.policies import policy_condition, policy_row
+from exdbsql.engine.query.binder.printing.qualified_operators import with_qualified_operators
+from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.binder.routines.routine_calls import typed_call
+from exdbsql.engine.query.binder.row_types import routine_type, view_row_type
+from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.name_log import NameLog
+from exdbsql.engine.query.semantics.operators import assigned
+from exdbsql.engine.query.semantics.polymorphism import polymorphism
+from exdbsql.engine.query.semantics.routine_bodies import SqlArguments
+from exdbsql.engine.query.semantics.scope import Scope, table_source
+from exdbsql.engine.query.semantics.variables import VariableUses
+from exdbsql.schema.lexer.statements import split_statements
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.domains import VALUE, as_table
+from exdbsql.schema.model.named_routines import own_path
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.row_types import row_type
+from exdbsql.schema.model.search_path import STORED_PATH, Names
+from exdbsql.schema.model.stored_texts import StoredText
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.parse import ParsedStatement, parse_statement
+from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.pseudo_types import POLYMORPHIC
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values.session_zone import in_utc
+from exdbsql.schema.versioning.overrides import bind_stored
+
+SELECT: Final = "SELECT "
+
+
+def prefix_of(stored: StoredText) -> str:
+    """What makes a text a statement. All offsets count from its start."""
+    is_statement = stored.place == "query" or (stored.place == "body" and stored.owner.body_form != "return")
+    return "" if is_statement else SELECT
+
+
+def parsed_statements(stored: StoredText) -> list[ParsedStatement]:
+    """The statements of a text. Blanks replace those before each, so that an offset identifies a node in all."""
+    pieces = split_statements(prefix_of(stored) + stored.text)
+    return [parse_statement(" " * offset + sql, in_routine=stored.place == "body") for sql, offset in pieces]
+
+
+def bind_text(stored: StoredText, dictionary: Dictionary) -> tuple[list[ParsedStatement], NameLog]:
+    """The statements of a text, and what their names mean. Raises the errors of binding."""
+    statements, log = parsed_statements(stored), NameLog()
+    for parsed in statements:
+        context = _context(parsed, dictionary, stored.owner if stored.place == "body" else None)
+        context.name_log = log
+        if stored.place in ("query", "body"):
+            bound_parts(parsed.tree, context)
+        else:
+            _bind_expression(stored, selected(parsed), context)
+    return statements, log
+
+
+def _context(parsed: ParsedStatement, dictionary: Dictionary, routine: Routine | None) -> StatementContext:
+    if routine is None:
+        context = StatementContext.of(parsed, dictionary, ())
+    else:
+        types = polymorphism([], [])
+        assert types is not None
+        variables = VariableUses(SqlArguments(typed_call(dictionary, routine, types)))
+        path = own_path(routine) if routine.body_form == "string" else STORED_PATH
+        context = StatementContext.in_routine(parsed, Names(dictionary, path), variables)
+    context.only_checks = True
+    return context
+
+
+def _bind_expression(stored: StoredText, node: syntax.Expression, context: StatementContext) -> None:
+    (_, place, owner, member), scope, target = stored, Scope(context), None
+    if place != "argument":
+        table = _row_of(stored, context.dictionary)
+        if place == "policy":
+            policy_condition(QueryBinder(context), node, policy_row(table, context.new_rel()))
+            return
+        context.owner = table.name
+        for alias in ("old", "new") if place == "condition" else (bare_name(table.name),):
+            scope.add(table_source(table, alias, context.new_rel()))
+        if place in ("default", "generated", "domain default"):
+            columns = (owner if isinstance(owner, Table) else table).columns  # USING has the altered table.
+            target = next((one.type for one in columns if one.name == (member or VALUE)), None)
+    elif (declared := owner.arguments[int(member)].type) not in POLYMORPHIC:
+        target = base_and_domain(routine_type(context.dictionary, declared))[0]
+    value = ExpressionBinder(context, scope, QueryBinder(context), "a definition").bind(node)
+    if target is not None:
+        assigned(context, node, value, target, member)
+
+
+def _row_of(stored: StoredText, dictionary: Dictionary) -> Table:
+    _, place, owner, _ = stored
+    if place.startswith("domain"):
+        return as_table(owner)
+    name = owner.relation if place in ("condition", "policy") else owner.table if place == "index" else owner.name
+    return view_as_table(dictionary, dictionary.views[name]) if name in dictionary.views else dictionary.table(name)
+
+
+def row_type_of(name: str, dictionary: Dictionary) -> SqlType:
+    """The composite type of this name, or the row type of a relation."""
+    if name in dictionary.views:
+        return in_utc(lambda: bind_stored(view_row_type, dictionary, dictionary.views[name]))
+    return dictionary.types.get(name) or row_type(dictionary.table(name))
+
+
+def column_names(name: str, dictionary: Dictionary) -> list[str]:
+    """The columns of a relation or a composite type."""
+    return [column for column, _ in row_type_of(name, dictionary).attributes or ()]
+
+
+def qualified_statement(sql: str, routine: Routine | None, names: Names) -> str:
+    """A stored query, or a statement of a routine, with the schemas that the operators of extensions need."""
+
+    def bind() -> tuple[syntax.Node, StatementContext]:
+        parsed = parse_statement(sql, in_routine=routine is not None)
+        context = _context(parsed, names.dictionary, routine)
+        context.node_types = {}
+        bound_parts(parsed.tree, context)
+        return parsed.tree, context
+
+    tree, context = in_utc(bind_stored, bind)
+    return with_qualified_operators(sql, tree, context, names)

@@ -1,0 +1,89 @@
+"""Prints the constants of a definition whose values have labels, fields, or the names of routines and schemas."""
+
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from exdbsql.engine.query.bound.binding import column_names, row_type_of
+from exdbsql.engine.query.bound.definition import BoundDefinition
+from exdbsql.engine.query.library.array_values import map_array
+from exdbsql.schema.bound.changes import Changes
+from exdbsql.schema.bound.refs import Ref, database_of, routine_ref
+from exdbsql.schema.ddl.resolving_reader import ResolvingReader
+from exdbsql.schema.ddl.routine_names import read_routine_name
+from exdbsql.schema.errors import DataError, Error
+from exdbsql.schema.lexer.identifiers import quote_name, quote_text, split_identifiers
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, stored_schema
+from exdbsql.schema.lexer.tokens import scan, tokenize, top_level
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.references import Edits, references_in, string_elements
+from exdbsql.schema.model.routine_lookup import find_routine
+from exdbsql.schema.model.row_types import relation_of
+from exdbsql.schema.model.search_path import Names, SearchPath
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.composite_types import Composite
+from exdbsql.schema.types.nested_types import user_types, with_element
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values.session_zone import in_utc
+
+
+def constant_edits(bound: BoundDefinition, changes: Changes, after: Dictionary) -> Edits:
+    """The edits that give the constants their values under the changes."""
+    edits, database = _added_fields(bound, changes, after), database_of(bound.stored)
+    for node in bound.all(syntax.String):
+        kind, text = bound.log.constants.get(node.start), node.value
+        if kind is not None and any(relation_of(one.name) in changes.reshaped for one in user_types(kind)):
+            with suppress(DataError):  # The elements of ARRAY[...] are read only when it is evaluated.
+                text = in_utc(_followed, text, kind, changes, after)
+        if text != node.value:
+            edits[node.start, bound.token(node.start).end] = quote_text(text)
+    for node in (
+        one
+        for cast in bound.all(syntax.Cast)
+        if cast.type.parts[-1] == "regnamespace"
+        for one in string_elements(cast.operand)
+    ):
+        if new := changes.renamed.get(Ref("schema", stored_schema(database, ".".join(split_identifiers(node.value))))):
+            edits[node.start, bound.token(node.start).end] = quote_text(quote_name(bare_name(new)))
+    names = Names(bound.dictionary, SearchPath(database, (PUBLIC_SCHEMA,)))
+    for one in (found.shifted(bound.offset) for found in references_in(bound.stored.text) if found.kind == "routine"):
+        text = ".".join(map(quote_name, one.parts)) + (one.suffix or "")
+        with suppress(Error):  # It names a built-in or a dropped routine.
+            routine = find_routine(
+                bound.dictionary, read_routine_name(ResolvingReader(text, tokenize(text), names), "routine")
+            )
+            if new := changes.renamed.get(routine_ref(routine)):
+                edits[one.start, one.end] = one.spelled(names.qualified(new))
+    return edits
+
+
+def _followed(text: str, kind: SqlType, changes: Changes, after: Dictionary) -> str:
+    def converted(value: Any, old: SqlType, new: SqlType) -> Any:
+        if value is None:
+            return None
+        if old.element is not None and new.element is not None:
+            return map_array(value, partial(converted, old=old.element, new=new.element))
+        if isinstance(old, Composite) and isinstance(new, Composite):
+            owner, types = relation_of(old.name), dict(new.shape.attributes)
+            values = dict.fromkeys(types)
+            for (name, part), one in zip(old.shape.attributes, value, strict=True):
+                if Ref("column", owner, name) not in changes.dropped:
+                    values[name] = converted(one, part, types[name := changes.column(owner, name)])
+            return new.shape(*values.values())
+        spelled = old.format(value)
+        return new.parse(changes.renamed.get(Ref("label", old.name, spelled), spelled))
+
+    target = with_element(kind, lambda one: row_type_of(changes.name(relation_of(one.name)), after))
+    new = target.format(converted(kind.parse(text), kind, target))
+    return text if new == kind.format(kind.parse(text)) else new
+
+
+def _added_fields(bound: BoundDefinition, changes: Changes, after: Dictionary) -> Edits:
+    """``ROW(...)::t`` gets a NULL for each new field of t."""
+    edits = {}
+    for row, name in ((one.operand, one.type.parts[-1]) for one in bound.all(syntax.Cast)):
+        if isinstance(row, syntax.Row) and name in changes.reshaped and bound.row_stars.keys().isdisjoint(row.fields):
+            added = len(column_names(changes.name(name), after)) - len(column_names(name, bound.dictionary))
+            end = next(one.start for one in top_level(scan(bound.text, row.start)) if one.is_symbol(")"))
+            edits[end, end] = ", NULL" * added
+    return edits

@@ -1,0 +1,201 @@
+"""`BoundDefinition`: the tree of a stored text, in which each name refers to an object."""
+
+from collections.abc import Iterator
+from functools import cached_property
+from itertools import chain, islice
+from typing import TypeVar, cast
+
+from exdbsql.engine.query.binder.definitions import selected
+from exdbsql.engine.query.bound.binding import bind_text, column_names, parsed_statements, prefix_of, row_type_of
+from exdbsql.engine.query.semantics.name_log import NameLog, Referent
+from exdbsql.schema import sqlstate
+from exdbsql.schema.bound.changes import Changes
+from exdbsql.schema.bound.refs import Ref, database_of, routine_ref, spelled_objects
+from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.schema.lexer.stored_names import sibling_name
+from exdbsql.schema.lexer.tokens import Token, TokenKind, scan, top_level
+from exdbsql.schema.model.canonical import canonical_text
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.references import Edits, replaced
+from exdbsql.schema.model.routine_types import user_type_name
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.row_types import relation_of
+from exdbsql.schema.model.search_path import STORED_PATH, Names
+from exdbsql.schema.model.stored_calls import Call, calls_in
+from exdbsql.schema.model.stored_texts import StoredText
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.tree import walk
+from exdbsql.schema.types.nested_types import is_user_defined
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.type_names import stored_type_sql
+from exdbsql.schema.values.session_zone import in_utc
+from exdbsql.schema.versioning.overrides import bind_stored
+from exdbsql.schema.versioning.startup import in_startup_schema
+
+N = TypeVar("N", bound=syntax.Node)
+
+
+class BoundDefinition:
+    """Implements :class:`exdbsql.schema.bound.binder.Definition`.
+
+    Attributes:
+        text: the stored text after a prefix of length `offset`.
+        nodes: those of all its statements, parents first.
+    """
+
+    def __init__(self, stored: StoredText, dictionary: Dictionary) -> None:
+        self.stored, self.dictionary = stored, dictionary
+        self.text, self.offset = prefix_of(stored) + stored.text, len(prefix_of(stored))
+        self.error: Error | None = None
+        try:
+            statements, self.log = in_utc(bind_stored, bind_text, stored, dictionary)
+        except Error as error:
+            if isinstance(error, OperationalError) and error.sqlstate != sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE:
+                raise  # A cancellation says nothing about the text.
+            statements, self.log, self.error = bind_stored(parsed_statements, stored), NameLog(), error
+        self.roots = [selected(one) if self.offset else one.tree for one in statements]
+        self.nodes = [node for root in self.roots for node in walk(root)]
+
+    def all(self, kind: type[N]) -> list[N]:
+        """The nodes of one class."""
+        return [node for node in self.nodes if isinstance(node, kind)]
+
+    def token(self, start: int, skipped: int = 0) -> Token:
+        """The token at an offset, or a later one."""
+        return next(islice(scan(self.text, start), skipped, None))
+
+    def edited(self, edits: Edits) -> str:
+        """The stored text after some edits."""
+        text = replaced(self.text, edits)[self.offset :]
+        return text if self.stored.place == "body" or text == self.stored.text else canonical_text(text)
+
+    @cached_property
+    def routines(self) -> dict[int, Routine]:
+        """See `Definition`."""
+        return {start - self.offset: routine for start, (routine, _) in self.log.calls.items()}
+
+    def callees(self, call: Call) -> list[Routine]:
+        """The routine of a call. If the text does not bind, every overload for that number of arguments counts."""
+        if self.error is None:
+            return [self.routines[call.start]] if call.start in self.routines else []
+        overloads = self.dictionary.routines.get(call.stored(database_of(self.stored)), ())
+        return [one for one in overloads if one.takes(call.arguments)]
+
+    @cached_property
+    def columns(self) -> dict[syntax.Node, tuple[Token, Referent]]:
+        """The name and the column for each ``t.c``, ``(row).c`` and ``c(row)``."""
+        found = {}
+        for node in self.nodes:
+            if (one := self.log.columns.get(node.start)) and isinstance(
+                node, syntax.ColumnRef | syntax.Field | syntax.Call
+            ):
+                skipped = (
+                    2 * len(node.parts) - 2 if isinstance(node, syntax.ColumnRef) else isinstance(node, syntax.Field)
+                )
+                if (token := self.token(node.start, skipped)).value == one.name:
+                    found[cast(syntax.Node, node)] = token, one
+        return found
+
+    @cached_property
+    def stars(self) -> dict[syntax.Node, list[Referent]]:
+        """The columns of each ``*``, ``t.*`` and ``(row).*``."""
+        found = (node for node in self.nodes if isinstance(node, syntax.Star | syntax.Field))
+        return {node: self.log.stars[node.start] for node in found if node.start in self.log.stars}
+
+    def referents(self) -> Iterator[Referent]:
+        """Every column that it reads."""
+        yield from (one for _, one in self.columns.values())
+        yield from chain(*self.stars.values(), *self.log.joins.values())
+
+    @cached_property
+    def written(self) -> list[tuple[Token | None, Ref]]:
+        """The columns and fields that it assigns, and the constraints of ON CONFLICT, each with its name in the text."""
+        found: list[tuple[Token | None, Ref]] = []
+        for change in () if self.error else self.all(syntax.Change):
+            name = Names(self.dictionary, STORED_PATH).relation(change.table.parts)
+            row = row_type_of(name, self.dictionary)
+            for node in walk(change, lambda node: not isinstance(node, syntax.With)):
+                by_position = (row.attributes or ())[: self.log.inserted.get(node, 0)]
+                found += [(None, Ref("column", name, column)) for column, _ in by_position]
+                if isinstance(node, syntax.TargetColumn):
+                    found += self._path(node, row)
+                elif isinstance(node, syntax.OnConflict) and node.constraint:
+                    keyword = next(one for one in scan(self.text, node.start) if one.is_word("constraint"))
+                    found.append((self.token(keyword.end), Ref("relation", sibling_name(name, node.constraint))))
+        return found
+
+    def _path(self, node: syntax.TargetColumn, row: SqlType) -> Iterator[tuple[Token, Ref]]:
+        names = (one for one in top_level(scan(self.text, node.start)) if one.kind is not TokenKind.SYMBOL)
+        for token in islice(names, 1 + sum(isinstance(step, str) for step in node.path)):
+            yield token, Ref("column", relation_of(row.name), token.value)
+            row = dict(row.attributes or ())[token.value]
+            row = row.element or row
+
+    @cached_property
+    def references(self) -> set[Ref]:
+        """See `Definition`."""
+        routines = chain(self.routines.values(), *map(self.callees, calls_in(self.stored.text)))
+        columns = [*(one.ref for one in self.referents()), *(ref for _, ref in self.written)]
+        if self.stored.place == "body" and in_startup_schema():  # It may drop the columns that a body does not name.
+            names = {token.value for token in scan(self.text)}
+            columns = [one for one in columns if one and one.member in names]
+        return {
+            *spelled_objects(self.stored, self.dictionary).values(),
+            *map(routine_ref, routines),
+            *filter(None, columns),
+        }
+
+    @cached_property
+    def row_stars(self) -> dict[syntax.Node, str]:
+        """The stars that supply a whole row, with the name of its type. Unlike others, they grow with that type."""
+        rows = {one.operand: one.type.parts[-1] for one in self.all(syntax.Cast)}
+        found: dict[syntax.Node, str] = {
+            star: rows[row] for row in self.all(syntax.Row) if row in rows for star in row.fields
+        }
+        if self.stored.place == "body" and self.roots and (result := user_type_name(self.stored.owner.result)):
+            found |= dict.fromkeys(walk(self.roots[-1]), result)
+        return {star: name for star, name in found.items() if star in self.stars and self._has_all(star, name)}
+
+    def _has_all(self, star: syntax.Node, name: str) -> bool:
+        is_known = name in self.dictionary.types or name in self.dictionary.tables or name in self.dictionary.views
+        return is_known and [one.name for one in self.stars[star]] == column_names(name, self.dictionary)
+
+    def is_equivalent(self, other: "BoundDefinition", changes: Changes) -> bool:
+        """See `Definition`."""
+        return [one for _, one in self.meaning(changes)] == [one for _, one in other.meaning(Changes())]
+
+    def with_casts(self, other: "BoundDefinition") -> str:
+        """See `Definition`."""
+        edits = {}
+        for start, old in self.log.constants.items():
+            new, inner = other.log.constants.get(start, old), old.element or old
+            if (other.error or new.name != old.name) and not (inner.is_text or is_user_defined(inner)):
+                edits[(end := self.token(start).end), end] = f"::{stored_type_sql(old.unconstrained)}"
+        for node in (one.operand for one in self.all(syntax.Cast) if isinstance(one.operand, syntax.String)):
+            edits.pop(((end := self.token(node.start).end), end), None)
+        return self.edited(edits)
+
+    def meaning(self, changes: Changes) -> list[tuple[syntax.Node, object]]:
+        """What each node means, with the names that the objects have after some changes."""
+        log, numbers = self.log, {node: number for number, node in enumerate(self.all(syntax.FromItem))}
+
+        def column(one: Referent) -> object:
+            ref, item = one.ref, one.source and one.source.item
+            return item and numbers.get(item), changes.column(ref.name, ref.member) if ref else one.name
+
+        def of(node: syntax.Node) -> Iterator[object]:
+            if node in self.columns:
+                yield column(self.columns[node][1])
+            if node in self.stars and node not in self.row_stars:
+                yield [(one.name, column(one)) for one in self.stars[node]]
+            if isinstance(node, syntax.ColumnRef | syntax.Star):
+                row = None if node in self.columns else log.rows.get(node.start)
+                yield "row", row and row.item and numbers.get(row.item), log.arguments.get(node.start)
+            elif isinstance(node, syntax.Target):
+                yield node.label or log.labels.get(node.start)
+            elif isinstance(node, syntax.Join):
+                yield list(map(column, log.joins.get(node.start, ())))
+            elif isinstance(node, syntax.Call | syntax.Operation):
+                yield node.start in log.calls and changes.routine(log.calls[node.start][0]).key
+
+        return [(node, one) for node in self.nodes for one in of(node)]

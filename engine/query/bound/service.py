@@ -1,0 +1,62 @@
+"""The binder as DDL sees it. `prepare` registers it."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from exdbsql.engine.query.binder.definitions import ROW_REL, stored_expression
+from exdbsql.engine.query.binder.functions.calls import is_built_in_function
+from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.binder.routines.routine_aggregates import applied
+from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.bound.binding import column_names, qualified_statement, row_type_of
+from exdbsql.engine.query.bound.definition import BoundDefinition
+from exdbsql.engine.query.bound.explicit import explicit_text
+from exdbsql.engine.query.bound.printer import printed_text
+from exdbsql.engine.query.definitions.partition_keys import check_partition_key, partition_key_types
+from exdbsql.engine.query.functions.registry import REGISTRY
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.scope import Scope
+from exdbsql.schema.bound.binder import Binder
+from exdbsql.schema.extensions.manifests import Manifest
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.parse import Placeholders, parse_expression
+from exdbsql.schema.types.type_names import stored_type_sql
+
+
+def is_member(folder: Manifest, function: str, types: Sequence[str] | None) -> bool:
+    """Whether a folder has a function for these types of a routine's arguments. None stands for any types."""
+    wanted = types and tuple(text.removeprefix("pg_catalog.") for text in types)
+    found = (one for owner, _, one in REGISTRY.named(function) if owner is folder)
+    return any(wanted is None or one.args == tuple(wanted) for one in found)
+
+
+def result_type(expression: str, dictionary: Dictionary) -> str:
+    """The type of the call of an aggregate's function with constants, as a routine names it."""
+    node, context = parse_expression(expression), StatementContext(expression, dictionary, Placeholders(), ())
+    assert isinstance(node, syntax.Call)
+    binder = ExpressionBinder(context, Scope(context), QueryBinder(context), "an aggregate")
+    return stored_type_sql(applied(binder, node.name, list(map(binder.bind, node.args)))[0].known_type.unconstrained)
+
+
+def same_expression(first: str, second: str, table: Table, dictionary: Dictionary) -> bool:
+    """Whether two expressions over a row of a table differ at most in their spelling."""
+    bound = (stored_expression(text, dictionary, table, ROW_REL, "a definition")[2] for text in (first, second))
+    return first == second or next(bound) == next(bound)
+
+
+BINDER: Final[Binder] = Binder(
+    bind=BoundDefinition,
+    printed=printed_text,
+    explicit=explicit_text,
+    row_type=row_type_of,
+    column_names=column_names,
+    qualified_statement=qualified_statement,
+    same_expression=same_expression,
+    result_type=result_type,
+    is_built_in_function=is_built_in_function,
+    is_member=is_member,
+    partition_key_types=partition_key_types,
+    check_partition_key=check_partition_key,
+)

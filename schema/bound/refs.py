@@ -1,0 +1,50 @@
+"""References to the objects that a definition uses."""
+
+from typing import NamedTuple
+
+from exdbsql.schema.lexer.stored_names import split_name
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.policies import Policy
+from exdbsql.schema.model.references import Reference, code_references
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.search_path import STORED_PATH, Names
+from exdbsql.schema.model.stored_texts import StoredText
+from exdbsql.schema.model.triggers import Trigger
+
+
+class Ref(NamedTuple):
+    """An object of one dictionary.
+
+    Attributes:
+        kind: relation, type, schema, routine, label, or column. The field of a composite type is a column.
+        name: the stored name of the object, or of the relation or type that has it. A row type is its relation.
+        member: the name of a column or label, or the signature of a routine.
+    """
+
+    kind: str
+    name: str
+    member: str = ""
+
+
+def routine_ref(routine: Routine) -> Ref:
+    """The reference to one overload."""
+    return Ref("routine", routine.name, routine.signature)
+
+
+def type_ref(dictionary: Dictionary, name: str) -> Ref:
+    """The reference to a user-defined type or a row type."""
+    return Ref("type" if name in dictionary.types else "relation", name)
+
+
+def database_of(text: StoredText) -> str:
+    """The database whose names a text uses."""
+    return split_name(text.owner.relation if isinstance(text.owner, Trigger | Policy) else text.owner.name)[0]
+
+
+def spelled_objects(text: StoredText, dictionary: Dictionary) -> dict[Reference, Ref]:
+    """The relations and types that a text has by their stored names. They need no binding."""
+    names, found = Names(dictionary, STORED_PATH._replace(database=database_of(text))), {}
+    for one in code_references(text.text):
+        name = names.loosely(".".join(one.parts), one.parts[-2:]) if one.kind == "string" else names.referenced(one)
+        found[one] = type_ref(dictionary, name) if one.kind == "type" else Ref("relation", name)
+    return found

@@ -1,0 +1,237 @@
+"""Keeps the meaning of all definitions when DDL changes the objects under them.
+
+1. A definition that uses a dropped object is dropped with CASCADE, and otherwise prevents the statement.
+2. One that uses a column prevents a change of its type.
+3. Any other is bound in the old dictionary, and printed for the new one.
+4. The printed text is bound again. If its meaning differs, the definition is made explicit and printed once more.
+   If that does not help, the statement fails. DDL therefore never changes a meaning silently.
+
+A definition that did not bind before follows only the stored names in its text. The expressions over a table's own row
+follow its columns in ALTER TABLE, like its keys.
+"""
+
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from typing import Any, Final, NamedTuple
+
+from exdbsql.schema.bound.binder import Definition, definition_binder
+from exdbsql.schema.bound.changes import Changes, changes_of
+from exdbsql.schema.bound.refs import Ref, routine_ref, spelled_objects, type_ref
+from exdbsql.schema.changes.composite_changes import refreshed
+from exdbsql.schema.changes.declarations import with_declarations
+from exdbsql.schema.changes.routine_drops import require_unused, without_uses
+from exdbsql.schema.changes.uses import Use, described, described_object, terms_for, use_of
+from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.lookups import Term
+from exdbsql.schema.model.parts import Entry, value_of, with_entries
+from exdbsql.schema.model.routine_types import user_type_name
+from exdbsql.schema.model.stored_texts import CODE_PARTS, TEXT_PARTS, StoredText, texts_of, with_texts
+from exdbsql.schema.types.nested_types import is_user_defined
+from exdbsql.schema.versioning.overrides import overridable
+from exdbsql.schema.versioning.startup import in_startup_schema
+
+_USED_BY: Final = {
+    "query": "by a view or rule",
+    "body": "by a function or procedure",
+    "condition": "in a trigger definition",
+    "policy": "in a policy definition",
+}
+
+
+StartupPrinter = Callable[[Any, Changes, Dictionary], tuple[Definition, str]]
+_startup_printer: StartupPrinter | None = None
+
+
+def register_startup_printer(printer: StartupPrinter) -> None:
+    """Set the printer that a start-up schema tries first, because its texts must equal those of stored data."""
+    global _startup_printer
+    _startup_printer = printer
+
+
+class Place(NamedTuple):
+    """Where the new dictionary has a text. Equal texts in one place have one meaning."""
+
+    entry: Entry
+    within: tuple[str, ...]
+    text: str
+
+
+@overridable
+def with_dependents(before: Dictionary, made: Dictionary, statement: ddl.DdlStatement) -> Dictionary:
+    """`made`, whose definitions have followed a statement. Raises 2BP01 or 0A000 if one prevents it."""
+    return with_changes_followed(before, made, changes_of(before, made, statement))
+
+
+@overridable
+def with_changes_followed(before: Dictionary, made: Dictionary, changes: Changes) -> Dictionary:
+    """Like `with_dependents`, for any changes."""
+    after = with_declarations(before, made, changes)
+    texts = kept_texts(before, after, changes, candidates(before, changes))
+    bound = {place: definition_binder().bind(found[0], before) for place, found in texts.items()}
+    uses = dropped_uses(before, after, changes)
+    for place, definition in bound.items():
+        for ref in definition.references:
+            uses.setdefault(ref, []).extend(map(use_of, texts[place]))
+    for ref in sorted(changes.dropped | changes.retyped):
+        listing = (one for one in after.triggers.get(ref.name, ()) if ref.member in one.columns)
+        uses.setdefault(ref, []).extend(Use(one, "condition") for one in listing)
+    _require_same_types(before, changes, uses)
+    after = without_lost(before, after, changes, {ref: uses[ref] for ref in changes.dropped})
+    after = reprinted(before, after, changes, {one: found[0] for one, found in texts.items()}, bound)
+    return made if after is made else replace(after, version=made.version)
+
+
+def candidates(before: Dictionary, changes: Changes) -> set[Entry]:
+    """The entries with a text that may need another spelling."""
+    terms: list[Term] = [("routine", name) for name in changes.overloaded]
+    terms += [term for ref in changes.renamed for term in terms_for(ref)]
+    found = {one for one in before.dependents(*terms) if one[0] != "indexes"}
+    found.update(("indexes", name) for term in terms for name in before.references.keys(term, "indexes"))
+    found.update(
+        one for one in before.dependents(*(("columns", name) for name in changes.constrained)) if one[0] in CODE_PARTS
+    )
+    # Rows and labels reach a text through any view, column, field or result that can have them.
+    todo = [term for name in changes.reshaped for term in terms_for(Ref("relation", name))]
+    seen = set(todo)
+    for term in todo:
+        for part, key in before.dependents(term):
+            if part != "indexes" or before.indexes[key].table not in changes.reshaped:
+                found.add((part, key))
+            is_declared = term in before.structure.terms.get((part, key), ())
+            more = (
+                set(terms_for(Ref("routine" if part == "routines" else "relation", key))) - seen
+                if part in TEXT_PARTS
+                else set()
+            )
+            if more and (
+                _passes_rows(before, key)
+                if part == "views"
+                else is_declared and part in ("tables", "types", "routines")
+            ):
+                seen |= more
+                todo += more
+    return found
+
+
+def _passes_rows(dictionary: Dictionary, view: str) -> bool:
+    """Whether other texts can get a row or a value of a user-defined type from a view."""
+    if dictionary.dependents(*terms_for(Ref("relation", view))):
+        with suppress(DataError, NotSupportedError, ProgrammingError):
+            types = (
+                kind.element or kind for _, kind in definition_binder().row_type(view, dictionary).attributes or ()
+            )
+            return any(kind.is_record or is_user_defined(kind) for kind in types)
+    return False
+
+
+def place_of(part: str, key: str, text: StoredText, changes: Changes) -> Place:
+    """The place that a text of an entry has after the changes."""
+    signature, key = "", changes.renamed.get(Ref("type" if part == "types" else "relation", key), key)
+    if part == "routines":
+        _, key, signature = routine_ref(changes.routine(text.owner))
+    return Place((part, key), (text.place, bare_name(text.member), signature), text.text)
+
+
+def _texts_at(dictionary: Dictionary, entries: Iterable[Entry], changes: Changes) -> dict[Place, list[StoredText]]:
+    found: dict[Place, list[StoredText]] = {}
+    for part, key in sorted(one for one in set(entries) if one[0] in TEXT_PARTS):
+        for text in texts_of(part, value) if (value := value_of(dictionary, part, key)) else ():
+            found.setdefault(place_of(part, key, text, changes), []).append(text)
+    return found
+
+
+def kept_texts(
+    before: Dictionary, after: Dictionary, changes: Changes, entries: Iterable[Entry]
+) -> dict[Place, list[StoredText]]:
+    """The texts of some entries of `before` that the statement itself has neither dropped nor replaced."""
+    texts = _texts_at(before, entries, changes)
+    kept = _texts_at(after, (place.entry for place in texts), Changes())
+    return {place: found for place, found in texts.items() if place in kept}
+
+
+def dropped_uses(before: Dictionary, after: Dictionary, changes: Changes) -> dict[Ref, list[Use]]:
+    """The remaining uses of the dropped relations and types."""
+    uses: dict[Ref, list[Use]] = {ref: [] for ref in changes.dropped if ref.kind != "column"}
+    entries = before.dependents(*(term for ref in uses for term in terms_for(ref)))
+    for name in sorted(key for part, key in entries if part == "routines"):
+        for routine in after.routines.get(name, ()):
+            for ref in uses.keys() & {type_ref(before, user_type_name(one) or "") for one in routine.types}:
+                uses[ref].append(Use(routine))
+    for texts in kept_texts(before, after, changes, entries).values():
+        for ref in uses.keys() & spelled_objects(texts[0], before).values():
+            uses[ref] += map(use_of, texts)
+    return uses
+
+
+def _require_same_types(before: Dictionary, changes: Changes, uses: Mapping[Ref, list[Use]]) -> None:
+    for ref in sorted(changes.retyped):
+        for use in (one for one in uses[ref] if one.place in _USED_BY):
+            detail = f'{described(before, use)} depends on column "{ref.member}"'
+            raise NotSupportedError(f"cannot alter type of a column used {_USED_BY[use.place]}", detail=detail)
+
+
+def without_lost(before: Dictionary, after: Dictionary, changes: Changes, uses: Mapping[Ref, list[Use]]) -> Dictionary:
+    """`after` without the uses of dropped objects. Raises 2BP01 unless the changes cascade."""
+    blocked = (ref for ref in sorted(uses) if uses[ref] and (ref in changes.restricted or not changes.cascades))
+    require_unused(before, {described_object(before, ref): uses[ref] for ref in blocked})
+    return without_uses(after, [use for ref in sorted(uses) for use in uses[ref]])
+
+
+def reprinted(
+    before: Dictionary,
+    after: Dictionary,
+    changes: Changes,
+    texts: Mapping[Place, StoredText],
+    bound: dict[Place, Definition],
+) -> Dictionary:
+    """`after` with the texts printed for it. After CASCADE, one may lack a key that it needs, and then fails when used."""
+    kept, printed = _texts_at(after, (place.entry for place in texts), Changes()), dict[Place, str]()
+    todo, explicit, made = [place for place in texts if place in kept], set[Place](), after
+    while todo:
+        binder = definition_binder()
+        for place in todo:
+            if in_startup_schema() and _startup_printer and place not in explicit:
+                bound[place], printed[place] = _startup_printer(bound[place], changes, after)
+            else:
+                printed[place] = binder.printed(bound[place], changes, after, place in explicit)
+        made = with_new_texts(after, printed)
+        current, failed = _texts_at(made, (place.entry for place in printed), Changes()), {}
+        for place in (one for one in printed if bound[one].error is None):
+            again = binder.bind(current[place._replace(text=printed[place])][0], made)
+            if again.error or not bound[place].is_equivalent(again, changes):
+                failed[place] = again.error
+        todo = [place for place in failed if place not in explicit]
+        for place, error in failed.items():
+            if not (todo or (error and changes.cascades)):
+                raise _refusal(before, texts[place], error)
+        for place in todo:
+            text = texts[place]._replace(text=binder.explicit(bound[place], changes, after))
+            bound[place] = binder.bind(text, before)
+            if bound[place].error:
+                raise _refusal(before, text, failed[place])
+        explicit.update(todo)
+    return made
+
+
+def _refusal(before: Dictionary, text: StoredText, error: Error | None) -> NotSupportedError:
+    message = f"cannot make this change while {described(before, use_of(text))} depends on the object"
+    detail = error.message if error else "A name in its definition would mean something else."
+    return NotSupportedError(message, detail=detail, hint="Drop the dependent object first.")
+
+
+def with_new_texts(dictionary: Dictionary, texts: Mapping[Place, str]) -> Dictionary:
+    """The dictionary with other texts in some places. Columns and types get new copies of a changed domain."""
+
+    def rewrite(entry: Entry, text: StoredText) -> str:
+        return texts.get(place_of(*entry, text, Changes()), text.text)
+
+    entries = sorted({place.entry for place, text in texts.items() if text != place.text})
+    values = {one: with_texts(one[0], value_of(dictionary, *one), partial(rewrite, one)) for one in entries}
+    made = replace(dictionary, **with_entries(dictionary, values)) if values else dictionary
+    domains = [key for part, key in entries if part == "types"]
+    return replace(refreshed(dictionary, made, domains, {}, drops=False), version=made.version) if domains else made
