@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from typing import Final
 
+from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.schema.model.changed_objects import changed_tables
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
 
 _TABLE_FORMS: Final[dict[str, Callable[[Table], bool]]] = {
@@ -15,7 +15,10 @@ _TABLE_FORMS: Final[dict[str, Callable[[Table], bool]]] = {
 """The test for each newer form of a table, by its name in messages."""
 
 
-def level_4_forms(before: Dictionary, made: Dictionary) -> list[str]:
+def level_4_forms(catalog: PrivateCatalog) -> list[str]:
     """Describe each form that needs level 4 in the tables that DDL has created or changed."""
-    tables = [new for _, new in changed_tables(before, made) if new is not None]
-    return [form for form, is_in in _TABLE_FORMS.items() if any(map(is_in, tables))]
+    tables = [new for _, new in changed_tables(catalog.base, catalog.dictionary) if new is not None]
+    forms = [form for form, is_in in _TABLE_FORMS.items() if any(map(is_in, tables))]
+    if any(source.scale is not None for table in catalog.altered.values() for source in table.mapping.sources):
+        forms.append("a change to numeric in a LOCAL or DISTRIBUTED table")
+    return forms

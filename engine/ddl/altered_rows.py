@@ -37,7 +37,7 @@ from exdbsql.engine.ddl.own_writes import move_writes, rewrite_rows
 from exdbsql.engine.ddl.partition_checks import bound_check, refuse_narrowing
 from exdbsql.engine.ddl.progress import in_slices
 from exdbsql.engine.ddl.rehearsal import FEW_ROWS, finish_conversion
-from exdbsql.engine.ddl.widening import only_widens
+from exdbsql.engine.ddl.widening import becomes_numeric, only_widens
 from exdbsql.engine.mvcc.base.derived_rows import Rows, derived, omitting
 from exdbsql.engine.mvcc.base.row_sizes import refuse_growth
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -155,7 +155,15 @@ class Action:
             return set()
         if old.primary_key is not None and not self.has_layouts:
             found -= set(old.primary_key.columns)
-        return found
+        return found | self.new_scales.keys()
+
+    @property
+    def new_scales(self) -> dict[str, int]:
+        """If rows differ, the integer columns that each node converts to numeric, with their scales."""
+        is_own = isinstance(self.statement, AlterTable) and self.statement.name == self.old.name
+        changes = type_changes(self.statement) if is_own and self.rows_differ else []
+        names = (one.name for one in changes if becomes_numeric(one, self.old, self.new))
+        return {name: self.new.column(name).type.scale or 0 for name in names}
 
     @property
     def widened_old(self) -> Table:
@@ -325,10 +333,9 @@ def _refuse_for_node_local(action: Action) -> None:
     if action.rows_differ and action.narrowed_by is not None:
         raise refuse_narrowing(new)
     if action.rows_differ and not isinstance(statement, AlterType) and not only_renames(statement):
-        if action.has_layouts and not _new_foreign_keys(action):
-            old = replace(
-                action.widened_old, foreign_keys=new.foreign_keys, checks=(*old.checks, *action.constant_checks)
-            )
+        if action.has_layouts and not any(key.is_valid for key in _new_foreign_keys(action)):
+            checks = *old.checks, *action.constant_checks, *(check for check in new.checks if not check.is_valid)
+            old = replace(action.widened_old, foreign_keys=new.foreign_keys, checks=checks)
         refuse_by_rows(old, new, action.before.indexes_of(old.name), action.made.indexes_of(new.name))
         _refuse_new_unique_values(action)
     if action.rows_differ and drops_attributes(statement):
@@ -513,10 +520,12 @@ def _sources(action: Action, transaction: "Transaction") -> tuple[Source, ...]:
             for at, column in enumerate(new.columns)
         )
     if len(old.columns) == len(new.columns):
-        retyped = action.retyped_columns
+        retyped, scales = action.retyped_columns, action.new_scales
         follows = {at for at, column in enumerate(new.columns) if has_changed_fields(old.columns[at], column, retyped)}
         return tuple(
-            Source(at, labels={} if at in follows else None, is_computed=column.name in retyped)
+            Source(at, labels={}, scale=scales[column.name])
+            if column.name in scales
+            else Source(at, labels={} if at in follows else None, is_computed=column.name in retyped)
             for at, column in enumerate(new.columns)
         )
     added = _added_sources(action, transaction) if len(new.columns) > len(old.columns) else {}

@@ -6,13 +6,12 @@ mappings that a node would have applied one by one. A mapping with computed valu
 Only LOCAL and DISTRIBUTED tables are recorded, because no other rows outlast a change of their definition.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from itertools import count
 from typing import Final
 
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.row_mapping import RowMapping, Source
-from exdbsql.schema.changes.relabelling import relabelled
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.layouts import Layout, Layouts, StoredColumn, first_layout, labels_of, new_column, revision_of
 from exdbsql.schema.model.table import REPLICATED, Column, Table
@@ -31,6 +30,8 @@ def mapping_between(old: Table, earlier: Layout, new: Table, layout: Layout) -> 
         at = positions.get(stored.id)
         if at is None:
             return Source(constant=stored.missing_value)
+        if stored.scale != earlier.columns[at].scale:
+            return Source(at, labels={}, scale=stored.scale)
         former_ids = earlier.columns[at].label_ids
         if column.type == old.columns[at].type and stored.label_ids == former_ids:
             return Source(at)
@@ -72,7 +73,7 @@ def _mapped(layout: Layout, old: Table, new: Table, mapping: RowMapping) -> Layo
     columns = tuple(
         new_column(next(ids), column, source.constant)
         if source.position is None
-        else _carried(layout.columns[source.position], old.columns[source.position], column, source.labels)
+        else _carried(layout.columns[source.position], old.columns[source.position], column, source)
         for source, column in zip(mapping.sources, new.columns, strict=True)
     )
     if mapping.sources == RowMapping.unchanged(old).sources and old.column_types == new.column_types:
@@ -80,11 +81,11 @@ def _mapped(layout: Layout, old: Table, new: Table, mapping: RowMapping) -> Layo
     return Layout(columns, next(ids), (*layout.revisions, revision_of(new, columns, layout.revisions[-1])))
 
 
-def _carried(stored: StoredColumn, old: Column, new: Column, renamed: Mapping[str, str] | None) -> StoredColumn:
-    """The identity of a column whose values stay, apart from `renamed` labels."""
-    names = renamed or {}
+def _carried(stored: StoredColumn, old: Column, new: Column, source: Source) -> StoredColumn:
+    """The identity of a column whose values stay, apart from the conversion of `source`."""
+    names = source.labels or {}
     known = {names.get(label, label): one for label, one in zip(labels_of(old), stored.label_ids, strict=True)}
     unused = count(max(stored.label_ids, default=-1) + 1)
     label_ids = tuple(known[label] if label in known else next(unused) for label in labels_of(new))
-    value = stored.missing_value if renamed is None else relabelled(new.type, stored.missing_value, renamed)
-    return StoredColumn(stored.id, label_ids, value)
+    scale = stored.scale if source.scale is None else source.scale
+    return StoredColumn(stored.id, label_ids, source.converted(stored.missing_value, new.type), scale)

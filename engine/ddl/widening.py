@@ -4,12 +4,12 @@ from collections.abc import Callable
 
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.ddl_actions import SetType
-from exdbsql.schema.model.table import Column
+from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import parse_declared_type
-from exdbsql.schema.types.wider_types import relaxes_limit
+from exdbsql.schema.types.wider_types import holds_integers, relaxes_limit
 
 Includes = Callable[[SqlType, SqlType], bool]
 
@@ -32,3 +32,15 @@ def only_widens(action: SetType, old: Column, new: Column, includes: Includes) -
     except Error:  # The cast is to a type that is not built in.
         return False
     return isinstance(node, nodes.ColumnRef) and node.parts[-1] == old.name
+
+
+def becomes_numeric(action: SetType, old: Table, new: Table) -> bool:
+    """Whether an action turns the integers of a column into numerics. No key may have them, because keys keep their form."""
+    in_keys = [name for key in (*old.foreign_keys, old.primary_key) if key is not None for name in key.columns]
+    columns = old.column(action.name), new.column(action.name)
+
+    def fits(kind: SqlType, former: SqlType) -> bool:
+        """A cast in USING could otherwise give another scale."""
+        return holds_integers(kind, former) and (not kind.scale or kind == columns[1].type)
+
+    return action.name not in in_keys and only_widens(action, *columns, fits)

@@ -18,6 +18,7 @@ from exdbsql.schema.changes.relabelling import relabelled
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.wider_types import as_numeric
 
 
 class Source(NamedTuple):
@@ -28,12 +29,20 @@ class Source(NamedTuple):
         constant: the value of all rows, if there is no position.
         labels: the renamed labels, if the values belong to an enum or composite type that has changed.
         is_computed: an expression gives the value.
+        scale: from feature level 4, the scale of the numerics that integers become. `labels` is empty then.
     """
 
     position: int | None = None
     constant: Any = None
     labels: Mapping[str, str] | None = None
     is_computed: bool = False
+    scale: int | None = None
+
+    def converted(self, value: Any, sql_type: SqlType) -> Any:
+        """Return an old value as one of the new type."""
+        if self.scale is not None:
+            return as_numeric(value, self.scale)
+        return value if self.labels is None else relabelled(sql_type, value, self.labels)
 
     @property
     def is_plain(self) -> bool:
@@ -54,7 +63,9 @@ class Source(NamedTuple):
         if self.is_computed:
             return Source(is_computed=True)
         if self.position is None:
-            return Source(constant=relabelled(sql_type, self.constant, later.labels))
+            return Source(constant=later.converted(self.constant, sql_type))
+        if later.scale is not None:
+            return later._replace(position=self.position)
         earlier = self.labels or {}
         added = {old: new for old, new in later.labels.items() if old not in earlier.values()}
         return Source(self.position, labels=added | {old: later.labels.get(new, new) for old, new in earlier.items()})
@@ -120,12 +131,12 @@ class RowMapping:
 
     def _with_labels(self, change: RowChange, new: Table) -> RowChange:
         columns = zip(self.sources, new.column_types, strict=True)
-        changed = [(at, kind, source.labels) for at, (source, kind) in enumerate(columns) if source.labels is not None]
+        changed = [(at, kind, source) for at, (source, kind) in enumerate(columns) if source.labels is not None]
 
         def with_labels(row: Row) -> Row:
             values = list(change(row))
-            for at, sql_type, labels in changed:
-                values[at] = relabelled(sql_type, values[at], labels)
+            for at, sql_type, source in changed:
+                values[at] = source.converted(values[at], sql_type)
             return tuple(values)
 
         return with_labels if changed else change
@@ -151,7 +162,8 @@ class RowMapping:
         """Encode the mapping without its computed values."""
         return [
             [position, constant, None if labels is None else list(labels.items()), is_computed]
-            for position, constant, labels, is_computed in self.sources
+            + ([] if scale is None else [scale])
+            for position, constant, labels, is_computed, scale in self.sources
         ]
 
     @staticmethod
@@ -160,8 +172,8 @@ class RowMapping:
         sources, chunks = packed
         return RowMapping(
             tuple(
-                Source(position, constant, None if labels is None else dict(labels), bool(is_computed))
-                for position, constant, labels, is_computed in sources
+                Source(position, constant, None if labels is None else dict(labels), bool(is_computed), *scale)
+                for position, constant, labels, is_computed, *scale in sources
             ),
             ComputedValues(chunks),
         )

@@ -619,7 +619,7 @@ class Replication:
         if any(store.functional_indexes and store.kind is REPLICATED for store in transaction.by_table):
             self.prefer_level(ENTRY_INDEX_KEYS)
         if (catalog := transaction.catalog) is not None and self.node.feature_level < LEVEL_4_DDL:
-            for form in level_4_forms(catalog.base, catalog.dictionary):
+            for form in level_4_forms(catalog):
                 self.node.require_level(LEVEL_4_DDL, form)
         if catalog is not None and self.node.feature_level < LEVEL_3_DDL:
             from exdbsql.engine.compat.level_2.gate import newer_forms  # Only a cluster in an upgrade needs it.

@@ -22,11 +22,13 @@ class StoredColumn(NamedTuple):
     Attributes:
         label_ids: for an enum type or an array of one, the ID of each label, in the order of the type.
         missing_value: the value in rows that are older than the column, as PostgreSQL's ``attmissingval``.
+        scale: if the column has changed from an integer type to numeric, the scale that its values got.
     """
 
     id: int
     label_ids: tuple[int, ...] = ()
     missing_value: Any = None
+    scale: int | None = None
 
 
 class Layout(NamedTuple):
@@ -93,7 +95,7 @@ def revision_of(table: Table, columns: tuple[StoredColumn, ...], origin: object)
 def layouts_to_wire(layouts: Layouts) -> list[Any]:
     """Encode the layouts for the codec."""
     tables = [
-        [table_id, [[one.id, list(one.label_ids), one.missing_value] for one in columns], next_id, list(revisions)]
+        [table_id, [list(one[:-1] if one.scale is None else one) for one in columns], next_id, list(revisions)]
         for table_id, (columns, next_id, revisions) in sorted(layouts.tables.items())
     ]
     return [layouts.since, tables, list(layouts.dropped)]
@@ -107,5 +109,5 @@ def layouts_from_wire(packed: Any) -> Layouts:
 
 
 def _layout_from_wire(columns: Any, next_id: Any, revisions: Any) -> Layout:
-    stored = tuple(StoredColumn(int(one), tuple(map(int, labels)), value) for one, labels, value in columns)
+    stored = tuple(StoredColumn(int(one), tuple(map(int, labels)), *rest) for one, labels, *rest in columns)
     return Layout(stored, int(next_id), tuple(map(str, revisions)))

@@ -36,6 +36,7 @@ _STATEMENTS = (
     "ALTER TABLE {t} RENAME {c} TO z; ALTER TABLE {t} RENAME {d} TO {c}; ALTER TABLE {t} RENAME z TO {d}",
     *("ALTER TABLE {t} ALTER {c} " + action for action in ("SET DEFAULT {n}", "DROP DEFAULT", "DROP NOT NULL")),
     *("ALTER TABLE {t} ALTER {c} " + action for action in ("DROP EXPRESSION", "TYPE integer", "TYPE bigint")),
+    *["ALTER TABLE {t} ALTER {c} TYPE numeric", "ALTER TABLE {t} ALTER {c} TYPE numeric(22, 2)"] * 2,
     *("ALTER TABLE {t} ADD CHECK (id < 9) NOT VALID", "ALTER TABLE {t} DROP CONSTRAINT {t}_pkey CASCADE"),
     *("ALTER TABLE {t} RENAME TO {u}", "ALTER TABLE {t} SET SCHEMA {s}", "ALTER TYPE {e} SET SCHEMA {s}"),
     "ALTER TABLE {t} RENAME TO z; ALTER TABLE {u} RENAME TO {t}; ALTER TABLE z RENAME TO {u}",

@@ -182,6 +182,11 @@ def test_other_wider_types(cluster, migrate):
         "ALTER parent TYPE bigint USING parent + 1",
         "ALTER parent TYPE bigint USING parent::smallint",
         "ALTER n TYPE bigint",
+        *(f"ALTER {column} TYPE numeric" for column in ("id", "parent", "n")),
+        "ADD m int; ALTER TABLE c ALTER m TYPE numeric(11, 2)",
+        "ADD m int; ALTER TABLE c ALTER m TYPE numeric USING m::numeric(12, 2)",
+        "ADD CONSTRAINT k CHECK (n > 0) NOT VALID; ALTER TABLE c VALIDATE CONSTRAINT k",
+        "ADD CONSTRAINT k FOREIGN KEY (n) REFERENCES d NOT VALID; ALTER TABLE c VALIDATE CONSTRAINT k",
         "ADD m int DEFAULT 1 CHECK (m > n)",
         "ADD m int DEFAULT 1; ALTER TABLE c ADD FOREIGN KEY (m) REFERENCES d",
         f"DROP CONSTRAINT fk; COMMIT; ALTER TABLE c ADD {KEY}",
@@ -320,3 +325,31 @@ def test_rows_on_disk_are_saved_in_flat_memory(cluster, monkeypatch):
         peaks.append(tracemalloc.get_traced_memory()[1])
         tracemalloc.stop()
     assert cluster.saved().count("INSERT") == 15000 and peaks[1] < 1.5 * peaks[0]
+
+
+@pytest.mark.parametrize("form", ["{}", "BEGIN; {}; COMMIT"])
+def test_integers_become_numerics(cluster, migrate, writer, form):
+    run(cluster.origin, "ALTER TABLE d ADD a int, ADD b bigint; CREATE INDEX ON d (a)")
+    cluster.away.execute("INSERT INTO d VALUES (1, 'a', -5, 6), (2, 'b', NULL, 0)")
+    writer.execute("INSERT INTO d VALUES (3, 'c', 7, 8)")
+    actions = "ADD c int DEFAULT 9", "ALTER a TYPE numeric(12, 2), ALTER b TYPE numeric USING b::numeric"
+    actions += "ALTER a TYPE numeric", "ALTER c TYPE numeric(11, 1)"
+    migrate(form.format("; ".join(f"ALTER TABLE d {one}" for one in actions)))
+    writer.execute("COMMIT")
+    ship(cluster.absent, cluster.witness)
+    assert rows(cluster.present, "SELECT d::text FROM d") == [
+        ("(1,a,-5.00,6,9.0)",),
+        ("(2,b,,0,9.0)",),
+        ("(3,c,7.00,8,9.0)",),
+    ]
+    assert rows(cluster.away, "SELECT scale(b) FROM d WHERE a = -5.0") == [(0,)]
+
+
+@pytest.mark.parametrize("constraint", ["CHECK (n < 5)", "FOREIGN KEY (n) REFERENCES d"])
+def test_a_constraint_that_is_not_valid_binds_only_new_rows(cluster, migrate, constraint):
+    cluster.origin.execute("ALTER TABLE d ADD n int")
+    cluster.away.execute("INSERT INTO d VALUES (1, 'a', 9)")
+    migrate(f"ALTER TABLE d ADD {constraint} NOT VALID")
+    with pytest.raises(exdb.IntegrityError):
+        cluster.away.execute("INSERT INTO d VALUES (2, 'b', 9)")
+    assert rows(cluster.away) == [(1, "a", 9)]
