@@ -1,7 +1,8 @@
 """Finds the rows that an eviction must keep because something depends on them. All calls need the commit lock."""
 
-from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import count
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.disk.spilled_map import SpilledMap
@@ -10,6 +11,7 @@ from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.pieces import piece_rows
 from exdbsql.engine.txn.foreign_keys import Reference, Value
+from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.distribution.shipment import ScratchMap
 from exdbsql.schema.threads.steps import Steps
@@ -44,45 +46,52 @@ def _open_writes(database: "EngineState", store: StoredTable) -> list[Writes]:
     return [overlay.writes for overlay in overlays if overlay is not None]
 
 
-class ReferenceCounts:
-    """Counts the committed rows that reference each row of one table. Concurrent commits only raise a count.
-
-    A search for each piece would be unbounded without an index, or for a row with many children.
-    """
+class Children:
+    """Finds the committed rows that reference rows of one table."""
 
     def __init__(self, database: "EngineState", references: Sequence[Reference]) -> None:
-        self._database = database
-        self._counts: list[tuple[Reference, ScratchMap]] = [
-            (one, SpilledMap(database.disk) if one.parent.is_on_disk else {}) for one in references
-        ]
+        self._database, self._references = database, references
+        self._listed = {one: _KeyLists(database, one) for one in references if not _has_index(one)}
         self._reader = database.begin(read_only=True)
 
-    def count(self) -> Steps[None]:
-        """Read the referencing tables."""
-        for reference, counts in self._counts:
-            for _, rows in reference.child.export(self._reader.snapshot, piece_rows()):
-                _add(reference, counts, rows, 1)
+    def prepare(self) -> Steps[None]:
+        """Read the referencing tables that have no index. A search for each piece would read them again and again."""
+        for reference, lists in self._listed.items():
+            for keys, rows in reference.child.export(self._reader.snapshot, piece_rows()):
+                lists.add(zip(keys, rows, strict=True))
                 yield len(rows)
 
     def catch_up(self) -> None:
-        """Add the rows that have been committed since the last call."""
-        for reference, counts in self._counts:
+        """Include the rows that have been committed since the last call."""
+        for reference, lists in self._listed.items():
             changed = reference.child.changed_keys(self._reader.snapshot)
-            _add(reference, counts, filter(None, map(reference.child.newest, changed)), 1)
+            lists.add((key, row) for key in changed if (row := reference.child.newest(key)) is not None)
         self._reader.end()
         self._reader = self._database.begin(read_only=True)
 
-    def release_unreferenced(self, rows: dict[Key, Row]) -> dict[Key, Row]:
-        """Return the rows that can go, and stop counting their references to other rows of their table."""
-        if not self._counts:
+    def of(self, reference: Reference, row: Row, reader: Reads) -> Iterator[tuple[Key, Row]]:
+        """Yield the rows of a snapshot that reference a row, perhaps twice. `catch_up` must have followed the snapshot."""
+        if reference.is_null(value := _referenced(reference, row)):
+            return iter(())
+        if reference not in self._listed:
+            return ((key, child) for _, key, child in reference.children_seen(reader, {value: None}))
+        found = ((key, reader.get(reference.child, key)) for key in self._listed[reference].keys_of(value))
+        return ((key, child) for key, child in found if child and reference.child_value(child) in (value,))  # NaN too
+
+    def unreferenced(self, rows: dict[Key, Row]) -> dict[Key, Row]:
+        """Return the rows that can go together. The call follows `catch_up`."""
+        if not (self._references and rows):
             return rows
         gone: dict[Key, Row] = {}
-        inner = [(one, counts) for one, counts in self._counts if one.child is one.parent]
-        for key, row in [*reversed(rows.items()), *rows.items()] if inner else rows.items():  # a chain runs either way
-            if key not in gone and not any(counts.get(_referenced(one, row), 0) for one, counts in self._counts):
+        has_chains = any(one.child is one.parent for one in self._references)
+        for key, row in (
+            [*reversed(rows.items()), *rows.items()] if has_chains else rows.items()
+        ):  # They run either way.
+            found = ((one, child) for one in self._references for child, _ in self.of(one, row, self._reader))
+            if key not in gone and all(
+                one.child is one.parent and (child == key or child in gone) for one, child in found
+            ):
                 gone[key] = row
-                for one, counts in inner:
-                    _add(one, counts, (row,), -1)
         return gone
 
     def close(self) -> None:
@@ -90,8 +99,30 @@ class ReferenceCounts:
         self._reader.end()
 
 
-def _add(reference: Reference, counts: ScratchMap, rows: Iterable[Row], sign: int) -> None:
-    if reference.child is reference.parent:
-        rows = (row for row in rows if reference.child_value(row) != reference.parent_value(row))
-    found = Counter(value for value in map(reference.child_value, rows) if not reference.is_null(value))
-    counts.update([(value, counts.get(value, 0) + sign * more) for value, more in found.items()])
+def _has_index(reference: Reference) -> bool:
+    return reference.cast is None and (reference.children or reference.by_prefix) is not None
+
+
+class _KeyLists:
+    """For each value of a foreign key, a linked list of the keys whose rows have had it."""
+
+    def __init__(self, database: "EngineState", reference: Reference) -> None:
+        is_on_disk = reference.parent.is_on_disk or reference.child.is_on_disk
+        self._heads: ScratchMap = SpilledMap(database.disk) if is_on_disk else {}
+        self._links: ScratchMap = SpilledMap(database.disk) if is_on_disk else {}
+        self._reference, self._numbers = reference, count(1)
+
+    def add(self, items: Iterable[tuple[Key, Row]]) -> None:
+        by_value = defaultdict(list)
+        for key, row in items:
+            if not self._reference.is_null(value := self._reference.child_value(row)):
+                by_value[value].append(key)
+        heads = list(zip(by_value, self._numbers, strict=False))
+        self._links.update([(number, (self._heads.get(value, 0), *by_value[value])) for value, number in heads])
+        self._heads.update(heads)
+
+    def keys_of(self, value: Value) -> Iterator[Key]:
+        number = self._heads.get(value, 0)
+        while number:
+            number, *keys = self._links.get(number, ())
+            yield from keys

@@ -233,10 +233,14 @@ class NodeCalls:
         done, kept = ({written_name(name): n for name, n in part.items()} for part in (report.resolved, report.kept))
         return ExchangeReport(resolved=done, kept=kept)
 
-    def evict(self, tables: Sequence[str], nodes: Sequence[int], where: Where = None) -> ExchangeReport:
+    def evict(
+        self, tables: Sequence[str], nodes: Sequence[int], where: Where = None, cascade: bool = False
+    ) -> ExchangeReport:
         """Remove the matching rows that all `nodes` have received, from this node only."""
         with self._exchanging("evict") as wait:
             chosen = ExchangeTables(self._session, tables, where)
+            if cascade:
+                chosen.cascade()
             chosen.require("DELETE")
             predicates = chosen.predicates()
             self._prepare_partial_replica("EVICT")

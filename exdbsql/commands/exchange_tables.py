@@ -1,6 +1,7 @@
 """Resolves the tables of SCATTER, GATHER and EVICT, checks the privileges, and prepares their conditions."""
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Any
 
 from exdbsql.commands.context import CommandSession
@@ -10,6 +11,7 @@ from exdbsql.engine.query.filters.constants import folded
 from exdbsql.engine.query.filters.predicates import local_predicate, row_filter
 from exdbsql.engine.query.filters.stored_text import to_stored
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.distribution.shipment import RowChoice
 from exdbsql.schema.errors import ConflictError, ProgrammingError
 from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.row_security import require_unrestricted
@@ -28,6 +30,7 @@ class ExchangeTables:
         self._session = session
         self._dictionary = dictionary = session.engine.dictionary
         self._visible = Names(dictionary, session.names.path)
+        self._named: set[str] | None = None  # set by `cascade`
         self._partitioned: list[str] = []
         if tables is None:
             own = sorted(filter(self._visible.in_database, dictionary.tables), key=lambda n: dictionary.tables[n].id)
@@ -59,6 +62,14 @@ class ExchangeTables:
             raise ProgrammingError(message, sqlstate=states.DUPLICATE_OBJECT)
         self._where[name] = condition
 
+    def cascade(self) -> None:
+        """Add the tables that reference the named ones, directly or not."""
+        engine, self._named = self._session.engine, set(self.names)
+        for name in self.names:  # It grows meanwhile.
+            for reference in engine.links.incoming.get(engine.table(name), ()):
+                if (child := reference.child.name) not in self.names:
+                    self.names.append(child)
+
     def require(self, *privileges: str) -> None:
         """Raise 42501 unless the role has all these privileges, and SELECT on each table with a condition.
 
@@ -88,6 +99,9 @@ class ExchangeTables:
         found = {
             name: local_predicate(self._folded(name), dictionary.table(name), dictionary, style) for name in self._where
         }
+        if self._named is not None:
+            found = {name: replace(RowChoice.of(found.get(name)), cascades=True) for name in self._named}
+            return {name: found.get(name, RowChoice(None)) for name in self.names}
         return {name: found.get(name) for name in self.names}
 
     def check_unchanged(self) -> None:

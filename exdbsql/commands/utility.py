@@ -140,8 +140,8 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
             return show(database, session, statement)
         case Exchange():
             return _exchange(session, statement)
-        case Evict(tables, nodes, where, parameters):
-            return eviction_answer(session.cluster.evict(tables, nodes, where.texts(parameters)))
+        case Evict(tables, nodes, where, parameters, cascade):
+            return eviction_answer(session.cluster.evict(tables, nodes, where.texts(parameters), cascade))
         case Quarantine(chosen, senders, keep, where, parameters):
             return quarantine_answer(
                 session.cluster.resolve_quarantined(chosen, senders, keep, where.texts(parameters))

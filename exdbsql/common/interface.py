@@ -129,7 +129,9 @@ class ClusterCalls(Protocol):
         """Pull from `nodes` what this node lacks of `tables`."""
         ...
 
-    def evict(self, tables: Sequence[str], nodes: Sequence[int], where: Where = None) -> ExchangeReport:
+    def evict(
+        self, tables: Sequence[str], nodes: Sequence[int], where: Where = None, cascade: bool = False
+    ) -> ExchangeReport:
         """Remove the matching rows that all `nodes` have received, from this node only."""
         ...
 

@@ -231,6 +231,7 @@ class EvictSection(_TablesSection):
 
     tables: list[Annotated[str, Field(min_length=1)]]
     nodes: list[Annotated[int, Field(ge=0)]]
+    cascade: bool = False
 
 
 def _check_condition(condition: object) -> None:

@@ -255,6 +255,7 @@ def _schedules(config: NodeConfig, database: Database) -> Iterator[Schedule]:
             where=exchange.where,
             on_conflict=exchange.on_conflict if isinstance(exchange, ExchangeSection) else "error",
             database_name=exchange.database,
+            cascade=not isinstance(exchange, ExchangeSection) and exchange.cascade,
         )
     section = config.backup
     if section is None:

@@ -47,6 +47,7 @@ class ExchangeSchedule(NodeSchedule):
         tables, nodes, on_conflict: as for `Connection.scatter`, but ``nodes=None`` includes offline members.
         where: as there. ``$1`` is the ID of the receiving or evicting node.
         database_name: the database of the tables, or None for the default one.
+        cascade: as for `Connection.evict`.
     """
 
     def __init__(
@@ -61,12 +62,14 @@ class ExchangeSchedule(NodeSchedule):
         where: Where = None,
         on_conflict: str = "error",
         database_name: str | None = None,
+        cascade: bool = False,
     ) -> None:
         super().__init__(command, interval_s)
         assert database.replication is not None
         self._database, self._node = database, database.replication.node
         self._name, self._command, self._database_name = name, command, database_name
         self._tables, self._nodes, self._where, self._on_conflict = tables, nodes, where, on_conflict
+        self._cascade = cascade
         self._sessions: dict[Nodes, Session] = {}
         self._lock = new_lock()  # guards the statuses
         self._starting_until = monotonic() + START_S
@@ -168,7 +171,7 @@ class ExchangeSchedule(NodeSchedule):
         calls = session.cluster
         if self._command == "evict":
             conditions = self._conditions(tables, self._node.node_id)
-            return sum(calls.evict(tables or (), nodes, conditions).evicted.values())
+            return sum(calls.evict(tables or (), nodes, conditions, self._cascade).evicted.values())
         call, receiver = (calls.scatter, nodes[0]) if self._command == "scatter" else (calls.gather, self._node.node_id)
         return call(tables, nodes, self._on_conflict, self._conditions(tables, receiver)).total
 

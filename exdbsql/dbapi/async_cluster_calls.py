@@ -105,9 +105,11 @@ class AsyncClusterCalls(ABC):
         """As :meth:`Connection.gather`."""
         return await self._call(lambda: self._connection.gather(tables, nodes, on_conflict=on_conflict, where=where))
 
-    async def evict(self, tables: Sequence[str], nodes: Sequence[int], *, where: Where = None) -> ExchangeReport:
+    async def evict(
+        self, tables: Sequence[str], nodes: Sequence[int], *, where: Where = None, cascade: bool = False
+    ) -> ExchangeReport:
         """As :meth:`Connection.evict`."""
-        return await self._call(lambda: self._connection.evict(tables, nodes, where=where))
+        return await self._call(lambda: self._connection.evict(tables, nodes, where=where, cascade=cascade))
 
     async def transaction_status(self, transaction_id: str) -> str:
         """As :meth:`Connection.transaction_status`."""

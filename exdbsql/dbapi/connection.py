@@ -475,16 +475,19 @@ class Connection:
         """Atomically fetch changes of DISTRIBUTED tables from other nodes; see `scatter`."""
         return self._cluster.gather(check_tables(tables), check_nodes(nodes), on_conflict, check_where(where))
 
-    def evict(self, tables: Sequence[str], nodes: Sequence[int], *, where: Where = None) -> ExchangeReport:
+    def evict(
+        self, tables: Sequence[str], nodes: Sequence[int], *, where: Where = None, cascade: bool = False
+    ) -> ExchangeReport:
         """Remove rows of DISTRIBUTED tables from this node only, if all `nodes` have durably received them.
 
         `where` is a SQL condition for all tables, or the conditions by table. The report has `evicted` and `kept`.
+        With `cascade`, a row goes with the rows that reference it.
 
         Raises:
             OperationalError: the transaction has changes or savepoints (25001).
             ClusterError: a node is unreachable.
         """
-        return self._cluster.evict(*check_eviction(tables, nodes), check_where(where))
+        return self._cluster.evict(*check_eviction(tables, nodes), check_where(where), cascade)
 
     def transaction_status(self, transaction_id: str) -> str:
         """Return "committed", "void" or "unknown" for the transaction of a CommitOutcomeUnknownError.

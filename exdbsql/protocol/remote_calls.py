@@ -46,8 +46,8 @@ def serve_call(calls: ClusterCalls, name: str, arguments: list[Any]) -> Any:
         case "scatter" | "gather", [tables, nodes, str(on_conflict), *where] if _names(tables) and _ids(nodes):
             exchange = calls.scatter if name == "scatter" else calls.gather
             return _report_to_wire(exchange(tables, nodes, on_conflict, _where_from_wire(where)))
-        case "evict", [list(tables), list(nodes), *where] if _names(tables) and _ids(nodes):
-            report = calls.evict(tables, nodes, _where_from_wire(where))
+        case "evict" | "evict_cascade", [list(tables), list(nodes), *where] if _names(tables) and _ids(nodes):
+            report = calls.evict(tables, nodes, _where_from_wire(where), name != "evict")
             return [[table, count, report.kept[table]] for table, count in report.evicted.items()]
         case "transaction_status", [str(transaction_id)]:
             return calls.transaction_status(transaction_id)
@@ -178,10 +178,13 @@ class RemoteCalls:
         arguments = [None if tables is None else list(tables), None if nodes is None else list(nodes), on_conflict]
         return _made(_report_from_wire, [self._call_if_known(name, arguments + _where_to_wire(where), "filter rows")])
 
-    def evict(self, tables: Sequence[str], nodes: Sequence[int], where: Where = None) -> ExchangeReport:
+    def evict(
+        self, tables: Sequence[str], nodes: Sequence[int], where: Where = None, cascade: bool = False
+    ) -> ExchangeReport:
         """Have the node evict rows."""
         arguments = [list(tables), list(nodes), *_where_to_wire(where)]
-        return _made(_eviction_from_wire, [self._call_if_known("evict", arguments, "evict rows")])
+        name, action = ("evict_cascade", "evict with CASCADE") if cascade else ("evict", "evict rows")
+        return _made(_eviction_from_wire, [self._call_if_known(name, arguments, action)])
 
     def transaction_status(self, transaction_id: str) -> str:
         """ "committed", "void" or "unknown"."""

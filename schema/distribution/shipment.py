@@ -1,6 +1,7 @@
 """The values that the engine and the cluster pass to each other in SCATTER and GATHER."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import field
 from enum import IntEnum
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
@@ -23,6 +24,29 @@ class RowFilter(NamedTuple):
 
     matches: Callable[[Any], bool]
     matches_key: Callable[[Any], bool] | None = None
+
+
+@lazy_dataclass(frozen=True)
+class RowChoice:
+    """A `Condition` with what else an eviction can use.
+
+    Attributes:
+        matches: None for a table that only loses rows through a cascade.
+        bounds: by the position of a column, the least and the greatest value that can match. None is no bound.
+        cascades: whether a row takes the rows that reference it along.
+    """
+
+    matches: Condition | None
+    bounds: Mapping[int, tuple[Any, Any]] = field(default_factory=dict)
+    cascades: bool = False
+
+    @staticmethod
+    def of(condition: Condition | None) -> "RowChoice":
+        """None chooses all rows."""
+        return condition if isinstance(condition, RowChoice) else RowChoice(condition or (lambda _: True))
+
+    def __call__(self, row: Any) -> bool:
+        return self.matches is not None and self.matches(row)
 
 
 @lazy_dataclass(frozen=True)

@@ -223,8 +223,9 @@ DEALLOCATE {name | ALL}""",
     ),
     "EVICT": (
         "remove rows of DISTRIBUTED tables from this node only, once other nodes have them",
-        """EVICT [TABLE] table [WHERE (condition)], ... RECEIVED BY [NODE] id, ...
-    a matching row stays until all these nodes have durably received it""",
+        """EVICT [TABLE] table [WHERE (condition)], ... RECEIVED BY [NODE] id, ... [CASCADE]
+    a matching row stays until all these nodes have durably received it
+    CASCADE also evicts the rows that reference it""",
     ),
     "QUARANTINE": (
         "retry or discard the changes that exchanges have set aside on this node",

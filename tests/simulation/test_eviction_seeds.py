@@ -3,7 +3,7 @@
 import pytest
 
 from exdbsim.checks import Violation
-from exdbsim.evictions import EvictionWorld
+from exdbsim.evictions import CascadeWorld, EvictionWorld
 from exdbsql.cluster.exchange.evict import Evict
 from exdbsql.engine.replication import eviction
 from exdbsql.engine.replication.causality import Causality
@@ -42,3 +42,16 @@ def test_a_broken_rule_is_found(monkeypatch, owner, name, broken, says):
     with pytest.raises(Violation, match=says):
         for seed in range(100):
             EvictionWorld(seed).run()
+
+
+@pytest.mark.parametrize("seeds", [8, pytest.param(400, marks=pytest.mark.soak)])
+def test_a_cascade_leaves_no_orphan(seeds):
+    assert sum(CascadeWorld(seed).run().evicted for seed in range(seeds)) > seeds
+
+
+@pytest.mark.soak
+def test_an_eviction_that_misses_new_children_is_found(monkeypatch):
+    monkeypatch.setattr(eviction.Children, "catch_up", lambda self: None)
+    with pytest.raises(Violation, match="lost its parent"):
+        for seed in range(400):
+            CascadeWorld(seed).run()

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import UTC, datetime
+from typing import Any
 
 from exdbsql.engine.mvcc.base.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -13,12 +14,12 @@ from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.filters.constants import PLACE, refused
 from exdbsql.engine.query.filters.stored_text import from_stored
-from exdbsql.engine.query.ir.expressions import Call, Clock, Column, Const, Expr, null
+from exdbsql.engine.query.ir.expressions import Call, Clock, Column, Compare, Const, Expr, conjuncts, null
 from exdbsql.engine.query.ir.plan import rewrite, walk
 from exdbsql.engine.query.ir.zone_dependence import depends_on_zone
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.semantics import operators
-from exdbsql.schema.distribution.shipment import RowFilter
+from exdbsql.schema.distribution.shipment import RowChoice, RowFilter
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.sql_types import TIMESTAMPTZ, SqlType
@@ -47,11 +48,37 @@ def row_filter(text: str, table: Table, dictionary: Dictionary) -> RowFilter:
     return RowFilter(matches, matches_key)
 
 
-def local_predicate(text: str, table: Table, dictionary: Dictionary, style: DateStyle) -> Callable[[Row], bool]:
+def local_predicate(text: str, table: Table, dictionary: Dictionary, style: DateStyle) -> RowChoice:
     """Compile a folded condition for use on this node. Stable functions see `style` and the present time."""
     now = Const(TIMESTAMPTZ, False, datetime.now(UTC))
     condition = rewrite(_bound(text, table, dictionary), lambda part: now if isinstance(part, Clock) else None)
-    return _compiled(condition, dictionary, style)
+    return RowChoice(_compiled(condition, dictionary, style), _bounds(condition))
+
+
+def _bounds(condition: Expr) -> dict[int, tuple[Any, Any]]:
+    """Find the comparisons of a column with a constant that the order of an index agrees with."""
+    lows: dict[int, Any] = {}
+    highs: dict[int, Any] = {}
+    for part in conjuncts(rewrite(condition, _without_integer_cast)):
+        match part:
+            case Compare(op=op, left=Column() as column, right=Const() as bound):
+                is_low, is_high = op in ("==", ">", ">="), op in ("==", "<", "<=")
+            case Compare(op=op, left=Const() as bound, right=Column() as column):
+                is_low, is_high = op in ("==", "<", "<="), op in ("==", ">", ">=")
+            case _:
+                continue
+        kind, other = column.known_type, bound.known_type
+        is_alike = kind.name == other.name or (kind.is_integer and other.is_integer)
+        if is_alike and _has_one_spelling(kind) and (op == "==" or not kind.is_text):
+            lows.update({column.index: bound.value} if is_low else {})
+            highs.update({column.index: bound.value} if is_high else {})
+    return {at: (lows.get(at), highs.get(at)) for at in lows | highs}
+
+
+def _without_integer_cast(part: Expr) -> Expr | None:
+    if isinstance(part, Call) and part.name == "cast" and all(one.known_type.is_integer for one in (part, *part.args)):
+        return part.args[0]
+    return None
 
 
 def _bound(text: str, table: Table, dictionary: Dictionary) -> Expr:

@@ -2,7 +2,7 @@
 
     SCATTER [TABLE] {table, … | ALL} TO   {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
     GATHER  [TABLE] {table, … | ALL} FROM {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
-    EVICT   [TABLE] table, … RECEIVED BY [NODE] 1, …
+    EVICT   [TABLE] table, … RECEIVED BY [NODE] 1, … [CASCADE]
     QUARANTINE RETRY   [TABLE] {table, … | ALL} [FROM [NODE] 1, …] [ON CONFLICT KEEP {SOURCE | TARGET}]
     QUARANTINE DISCARD [TABLE] {table, … | ALL} [FROM [NODE] 1, …]
 
@@ -60,6 +60,7 @@ class Evict:
     nodes: tuple[int, ...]
     where: Conditions
     parameters: Any = None
+    cascade: bool = False
 
 
 @lazy_dataclass(frozen=True)
@@ -93,7 +94,7 @@ def read_evict(reader: UtilityReader) -> Evict:
     reader.expect("received", "by")
     nodes = _nodes(reader)
     _refuse_where(reader)
-    return Evict(tables, nodes, where)
+    return Evict(tables, nodes, where, cascade=reader.accept("cascade"))
 
 
 def read_quarantine(reader: UtilityReader) -> Quarantine:

@@ -4,12 +4,14 @@ import gc
 import shutil
 import tracemalloc
 from contextlib import ExitStack, closing
+from dataclasses import replace
 from unittest.mock import patch
 
 import pytest
 
 import exdbsql
 from exdbsql.cluster.exchange import tasks
+from exdbsql.commands.exchange_tables import ExchangeTables
 from exdbsql.engine.placement import settings
 from exdbsql.engine.replication import pieces
 from exdbsql.replication.detachment import KeptTables
@@ -36,6 +38,7 @@ def start(request, tmp_path, monkeypatch):
             engine.exchange.compile_filter = lambda store, text: FILTERS[text]
             host = network.start(node, engine, engine.redo._log.sync if node in durable else None)
             host.run, host.storage = con.execute, con.session._database.storage
+            host.session = con.session
             for statement in schema:
                 con.execute(statement)
         assert engine.tables["t"].is_on_disk == (request.param == "disk")
@@ -324,3 +327,47 @@ def test_memory_and_checkpoints_stay_flat(start, monkeypatch, tmp_path):
     finally:
         tracemalloc.stop()
     assert after[0] - before[0] < 200_000 and 0 < after[1] < before[1] + 1000
+
+
+def cascading(site, where):
+    chosen = ExchangeTables(site.session, ["t"], where)
+    chosen.cascade()
+    return chosen.predicates()
+
+
+@pytest.mark.parametrize("index", ["id", "up", "up, id"])
+def test_a_cascade_evicts_only_whole_families(start, index):
+    grandchild = "CREATE DISTRIBUTED TABLE g (id int, up int REFERENCES c)"
+    _, site = start(schema=(TABLE, CHILD, grandchild, *(f"CREATE INDEX ON {table} ({index})" for table in "cg")))
+    collect(site, 1, 6)
+    site.run("INSERT INTO c SELECT n, n / 10 FROM generate_series(10, 69) n")
+    site.run("INSERT INTO g SELECT id, id FROM c")
+    site.do("scatter", None, [0])
+    site.run("INSERT INTO g VALUES (0, 25)")
+    site.run("UPDATE t SET up = 0 WHERE id = 3")
+    report = site.do("evict", cascading(site, "id < 6"), [0])
+    assert (report.evicted, report.kept["t"]) == ({"t": 3, "c": 30, "g": 30}, 2)
+    assert ids(site) == [2, 3, 6]
+    assert ids(site, "c") == ids(site, "g")[1:] == [*range(20, 40), *range(60, 70)]
+
+
+def test_a_cascade_follows_a_chain_and_leaves_a_cycle(start):
+    _, site = start(schema=(TABLE.replace("up int", "up int REFERENCES t"),))
+    collect(site, 1, 9, "greatest(g - 1, 1)")
+    collect(site, 10, 11, "21 - g")
+    site.do("evict", cascading(site, "id IN (1, 5, 10)"), [0])
+    assert ids(site) == [10, 11]
+
+
+@pytest.mark.parametrize(
+    "where", ["id BETWEEN 3 AND 5", "up >= 2 * 28 - 1 AND 57 >= up", "id < 6::bigint AND id / 3 = 1"]
+)
+def test_a_condition_reads_only_a_range_of_an_index(start, where):
+    _, site = start(schema=(TABLE, "CREATE INDEX ON t (up DESC, id)"))
+    collect(site, 1, 40, "60 - g")
+    site.run("DELETE FROM t WHERE id = 40")
+    site.do("scatter", None, [0])
+    choice, tested = ExchangeTables(site.session, ["t"], where).predicates()["t"], []
+    assert evict(site, replace(choice, matches=lambda row: tested.append(row) or choice(row))) == (3, 0)
+    assert len(tested) <= 6
+    assert (ids(site), site.engine.exchange.tombstones("t")) == ([1, 2, *range(6, 40)], 0)

@@ -57,7 +57,7 @@ def test_a_site_keeps_its_quarantined_rows_until_it_has_corrected_them(chain):
     )
     assert entry == [1, "write", '{"id": 3}', "b"]
     assert "(email)=(b)" in reason
-    assert run(site, "EVICT line, sale RECEIVED BY 0") == [("line", 1, 1), ("sale", 29, 1)]
+    assert run(site, "EVICT sale RECEIVED BY 0 CASCADE") == [("line", 1, 0), ("sale", 29, 1)]
     run(site, f"INSERT INTO sale VALUES (30, 1); {SEND}")
     assert (sales(hub), held(hub)) == (30, HELD)
     run(site, f"UPDATE customer SET email = 'c' WHERE id = 3; {SEND}")

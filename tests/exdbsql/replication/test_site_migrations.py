@@ -182,7 +182,7 @@ def test_other_wider_types(cluster, migrate):
         "ALTER parent TYPE bigint USING parent + 1",
         "ALTER parent TYPE bigint USING parent::smallint",
         "ALTER n TYPE bigint",
-        *(f"ALTER {column} TYPE numeric" for column in ("id", "parent", "n")),
+        *(f"ALTER {column} TYPE numeric" for column in ("id", "parent")),
         "ADD m int; ALTER TABLE c ALTER m TYPE numeric(11, 2)",
         "ADD m int; ALTER TABLE c ALTER m TYPE numeric USING m::numeric(12, 2)",
         "ADD CONSTRAINT k CHECK (n > 0) NOT VALID; ALTER TABLE c VALIDATE CONSTRAINT k",

@@ -16,6 +16,7 @@ from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log import redo
 from exdbsql.engine.replication import pieces
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.distribution.shipment import RowChoice
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.dictionary import Dictionary
 from tests.exchange_network import Network
@@ -38,6 +39,9 @@ class Log(list):
 class EvictionWorld:
     """One seed. Odd seeds have a hub whose sites have no link to each other."""
 
+    schema = SCHEMA
+    conditions = None, lambda row: row[1] % 2 == 0
+
     def __init__(self, seed):
         self.rng, self.network = Random(seed), Network(is_star=seed % 2 == 1)
         self.logs = [Log() for _ in NODES]
@@ -49,7 +53,7 @@ class EvictionWorld:
             self._start(node)
 
     def _start(self, node):
-        engine, log = Database(SCHEMA, node_id=node), self.logs[node]
+        engine, log = Database(self.schema, node_id=node), self.logs[node]
         Replay(engine).play_all(map(redo.read, log))
         log.sync()
         engine.redo = redo.Redo(engine, log)
@@ -71,10 +75,13 @@ class EvictionWorld:
                 self._converge()
         return self
 
-    def _write(self, host):
-        rng, store = self.rng, host.engine.tables["t"]
+    def _changes(self, host, store):
+        rng = self.rng
         keys = [rng.randrange(6) * len(NODES) + host.id for _ in range(3)]
-        rows = {key: None if store.newest(key) and rng.random() < 0.5 else (key, rng.getrandbits(30)) for key in keys}
+        return {key: None if store.newest(key) and rng.random() < 0.5 else (key, rng.getrandbits(30)) for key in keys}
+
+    def _write(self, host):
+        rows = self._changes(host, store := host.engine.tables["t"])
         transaction = host.engine.begin()
         try:
             transaction.write(store, dict(rows))
@@ -98,7 +105,7 @@ class EvictionWorld:
                 self.evicted += result.evicted["t"]
                 self._power_fails += [peer] * (self.rng.random() < 0.3)
 
-        host.coordinator.evict({"t": self.rng.choice((None, lambda row: row[1] % 2 == 0))}, [peer], done)
+        host.coordinator.evict({"t": self.rng.choice(self.conditions)}, [peer], done)
         if self.rng.random() < 0.3:
             self._evict(self.network.hosts[peer])
 
@@ -136,3 +143,30 @@ class EvictionWorld:
             for key, row in host.engine.tables["t"].rows_at().items():
                 if row != self.latest[key]:
                     raise Violation(f"node {host.id} keeps the outdated row {row} instead of {self.latest[key]}")
+
+
+class CascadeWorld(EvictionWorld):
+    """New rows reference earlier ones, and evictions cascade. No row may lose its parent. Half of the seeds have an index."""
+
+    conditions = RowChoice(lambda row: row[2] is None, cascades=True), RowChoice(bool, {0: (9, None)}, cascades=True)
+
+    def __init__(self, seed):
+        table = "CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, version int, up int REFERENCES t);"
+        self.schema = Dictionary().with_all(parse_ddl(table + "CREATE INDEX ON t (up)" * (seed % 4 < 2)))
+        super().__init__(seed)
+
+    def _changes(self, host, store):
+        host.engine.exchange.complete_installation()
+        key = len(self.latest) * len(NODES) + host.id
+        own = [one for one in store.rows_at() if one % len(NODES) == host.id]
+        return {key: (key, 0, self.rng.choice((None, *own)))}
+
+    def _check_copies(self):
+        super()._check_copies()
+        for host in self.network.hosts.values():
+            rows = host.engine.tables["t"].rows_at()
+            if not (host.engine.installing or {row[2] for row in rows.values()} <= {None, *rows}):
+                raise Violation(f"a row of node {host.id} has lost its parent")
+
+    def _converge(self):
+        """An exchange fails if its receiver has evicted a parent."""
