@@ -31,7 +31,7 @@ from exdbsql.engine.replication.filter_cache import FilterCache
 from exdbsql.engine.replication.installation import Installation, overflowing_tables
 from exdbsql.engine.replication.missed_changes import report_missed, report_replaced
 from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange
-from exdbsql.engine.replication.rejections import Rejections
+from exdbsql.engine.replication.rejections import Rejections, report_quarantined
 from exdbsql.engine.replication.row_merge import RowMerge, altered_table
 from exdbsql.engine.txn.commits import release
 from exdbsql.schema.distribution.knowledge import Knowledge
@@ -182,7 +182,7 @@ class Exchange:
         """Like `prepare`, for quarantined changes. See ``ExchangeStore.prepare_quarantined``."""
         with self._database.commit_lock:
             chosen = {
-                name: quarantine.Selection(self._database, *self._dots(name), condition, senders)
+                name: quarantine.Selection(self._database, *self._dots(name), condition, senders, keep == DISCARD)
                 for name, condition in conditions.items()
             }
             shipped = [shipment for one in chosen.values() for shipment in one.shipments()]
@@ -194,10 +194,10 @@ class Exchange:
                 for name, one in chosen.items():
                     left.setdefault(name, 0)
                     if keep == DISCARD and not one.store.dropped:
-                        one.discard_outdated(self._pending[operation].incoming_for(one.store))
+                        one.forget_others(self._pending[operation].incoming_for(one.store))
                     else:
-                        left[name] += len(one.outdated)
-            return {name: len(one.current) + len(one.outdated) - left[name] for name, one in chosen.items()}, left
+                        left[name] += len(one.others)
+            return {name: len(one.merged) + len(one.others) - left[name] for name, one in chosen.items()}, left
 
         return steps()
 
@@ -216,7 +216,7 @@ class Exchange:
         try:
             while True:
                 taken = yield from self._locked(self._validate(pending, shipped, keep), partial(_check_tables, pending))
-                if not pending.rejections.found:
+                if not pending.rejections:
                     break
                 yield from self._abort(operation, pending)
                 pending = self._begin(operation, shipped, pending.rejections.for_next_attempt())
@@ -248,8 +248,9 @@ class Exchange:
         if conflicts.reserved is not None:
             raise conflicts.reserved
         for incoming in pending.live():
-            quarantine.leave_gaps(incoming)
+            quarantine.leave_gaps(incoming, pending.rejections)
         yield from check_constraints(pending, self._database.links)
+        yield from quarantine.reject_dependents(pending, self._database.links)
         self._review_indexes(pending)
         return taken
 
@@ -295,6 +296,8 @@ class Exchange:
         for one in pending.live():
             if one.replaced:
                 report_replaced(one.store.name, node_of(self._database.origin), one.replaced)
+            if any(one.conflicts.quarantine):  # new or changed entries
+                report_quarantined(one.store.name, node_of(self._database.origin), one.quarantined)
             if one.evicted_unheard:
                 report_missed(one.store.name, one.evicted_unheard - one.gained.received)
         was_kept = pending.is_kept

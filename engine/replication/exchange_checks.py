@@ -96,7 +96,9 @@ def _check_index(pending: PreparedExchange, index: Index, incoming: Incoming) ->
                     raise constraints.pending_conflict(store, constraints.index_value_text(index, value))
                 is_taken = may_exist and any(one != key and keeps(one, value) for one in store.lookup(index, (value,)))
                 if is_taken or holder is pending or claim in claims:
-                    pending.rejections.add(store, key, constraints.unique_violation(store, index, value))
+                    pending.rejections.add(
+                        store, key, constraints.unique_violation(store, index, value), is_rival=not is_taken
+                    )
                 else:
                     claims[claim] = None
             reserved.take(pending, (), claims)
@@ -155,9 +157,17 @@ def _check_parents_exist(
                 tolerated.update([(value, left)])
         for key, value in zip(keys, map(read, rows), strict=True) if missing else ():
             if value in missing:
-                pending.rejections.add(reference.child, key, reference.missing_parent(value))
+                pending.rejections.add(
+                    reference.child, key, reference.missing_parent(value), depends=_has_quarantined(reference)
+                )
         _rely(pending, reference.parent, relied)
         yield pending.advance(size)
+
+
+def _has_quarantined(reference: Reference) -> bool:
+    """Whether a violation may follow from a change that an earlier exchange has set aside."""
+    ends = reference.child.distributed, reference.parent.distributed
+    return any(dots is not None and dots.conflicts.quarantine.by_dot for dots in ends)
 
 
 def _rely(pending: PreparedExchange, parent: StoredTable, keys: list[Key]) -> None:
@@ -173,7 +183,8 @@ def _check_unreferenced(
     """`gone` has the key of each value's parent. No new row can reference such a value, because that key is reserved."""
 
     def reject(value: Value) -> None:
-        pending.rejections.add(reference.parent, gone.get(value, None), reference.remaining_child(value))
+        error = reference.remaining_child(value)
+        pending.rejections.add(reference.parent, gone.get(value, None), error, depends=_has_quarantined(reference))
 
     child, read, changed = reference.child, reference.child_value, children.writes
     if reference.children is not None or reference.by_prefix is not None:

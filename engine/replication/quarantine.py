@@ -7,7 +7,7 @@ on them. The last attempt passes all checks, as any other exchange does. All fun
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.conflict_log import DISCARD, ResolvedConflict
@@ -16,19 +16,20 @@ from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange
-from exdbsql.engine.replication.rejections import MAX_BYTES, MAX_ROWS, full_quarantine
+from exdbsql.engine.replication.rejections import MAX_BYTES, MAX_ROWS, Rejections, reason_of
 from exdbsql.engine.replication.resolution import column_names
+from exdbsql.engine.replication.rows_in_use import KeyLists
 from exdbsql.engine.replication.shipments import form_of
+from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import EXCLUDED, Change, Condition, ScratchMap, TableShipment
 from exdbsql.schema.errors import Error
+from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
-
-_REASON_LENGTH: Final = 1000
 
 
 class Recording:
@@ -89,12 +90,45 @@ class Withholding:
             row_filter,
             _layout_of(self._database, store),
             error.sqlstate,
-            ": ".join(filter(None, (error.message, error.detail)))[:_REASON_LENGTH],
+            reason_of(error),
             *column_names(store.definition),
         )
 
 
-def leave_gaps(incoming: Incoming) -> None:
+def reject_dependents(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps[None]:
+    """Follow the references to primary keys from the rejected changes. Otherwise each level would take an attempt."""
+    rejections, children = pending.rejections, dict[Reference, KeyLists]()
+    due = [(store, key) for store, keys in rejections.found.items() for key in keys]
+
+    def reject(store: StoredTable, key: Key, error: Error) -> None:
+        if key not in rejections.found.get(store, ()):
+            rejections.add(store, key, error, depends=True)
+            due.append((store, key))
+
+    def is_followed(one: Reference) -> bool:
+        is_exact = one.key.is_valid and one.cast is None and one.parents.index is one.parent.primary
+        return is_exact and one.child in pending.incoming and one.parent in pending.incoming
+
+    for store, key in due:  # It grows meanwhile.
+        kept, lost = store.newest(key), pending.incoming[store].writes[key]
+        if kept is not None:
+            for one in filter(is_followed, links.outgoing.get(store, ())):
+                for parent in () if one.is_null(value := one.child_value(kept)) else one.parent_keys(value):
+                    if pending.incoming[one.parent].writes.get(parent, ()) is None:
+                        reject(one.parent, parent, one.remaining_child(value))
+        elif lost is not None:
+            for one in filter(is_followed, links.incoming.get(store, ())):
+                if one not in children:
+                    children[one] = KeyLists(one, pending.new_map)
+                    for keys, rows in pending.incoming[one.child].batches():
+                        children[one].add((child, row) for child, row in zip(keys, rows, strict=True) if row)
+                        yield len(keys)
+                for child in children[one].keys_of(value := one.parent_value(lost)):
+                    reject(one.child, child, one.missing_parent(value))
+        yield 1
+
+
+def leave_gaps(incoming: Incoming, rejections: Rejections) -> None:
     """After all sources, keep the withheld changes from counting as received. Raises OperationalError at the limit."""
     differences, dots = incoming.conflicts.quarantine, incoming.store.distributed
     if dots is None or not (entries := list(differences)):
@@ -108,7 +142,7 @@ def leave_gaps(incoming: Incoming) -> None:
             rows[one.sender] += 1
             sizes[one.sender] += len(pack(one.row))
             if rows[one.sender] > MAX_ROWS or sizes[one.sender] > MAX_BYTES:
-                raise full_quarantine(incoming.store, one.reason)
+                raise rejections.overflow_of(incoming.store)
     for one in entries:  # Each exchange brings them again, and need not log them again.
         if dots.conflicts.quarantine.by_dot.get(one.dot[:2]) == one:
             del differences.by_dot[one.dot[:2]]
@@ -118,8 +152,9 @@ class Selection:
     """The entries of one table that a statement names.
 
     Attributes:
-        current: those that fit the table.
-        outdated: those from before DDL has changed its columns. No condition selects them.
+        merged: those that go through a merge.
+        others: those from before DDL has changed the columns, which no condition selects. For a statement that
+            `discards`, also those against which this node has no version to keep.
     """
 
     def __init__(
@@ -129,20 +164,27 @@ class Selection:
         dots: Dots,
         condition: Condition | None,
         senders: Collection[int] | None,
+        discards: bool,
     ) -> None:
         self._database, self.store, self._dots = database, store, dots
         self._form, layout = form_of(store, database.dictionary), _layout_of(database, store)
         entries = [one for one in dots.conflicts.quarantine if senders is None or one.sender in senders]
-        self.current = [one for one in entries if one.layout == layout]
-        self.outdated = [one for one in entries if one.layout != layout]
         if condition is not None:
-            self.current, self.outdated = [one for one in self.current if one.row and condition(one.row)], []
+            entries = [one for one in entries if one.layout == layout and one.row and condition(one.row)]
+        self.merged: list[QuarantinedChange] = []
+        self.others: list[QuarantinedChange] = []
+        is_whole = not (dots.knowledge.evicted or dots.knowledge.filtered)
+        for one in entries:
+            is_merged = one.layout == layout
+            if is_merged and discards:  # The absence of a row from a partial replica must not delete it elsewhere.
+                is_merged = one.action != "exclude" and bool(dots.get(one.key) or (is_whole and not one.row_filter))
+            (self.merged if is_merged else self.others).append(one)
 
     def shipments(self) -> Iterator[tuple[int, list[TableShipment]]]:
-        """Yield the current entries as shipments of their senders, who have seen only the versions that they replace."""
+        """Yield `merged` as shipments of their senders, who have seen only the versions that they replace."""
         groups: dict[tuple[int, str | None, int], list[QuarantinedChange]] = defaultdict(list)
         repeats = Counter[Key]()  # A shipment has each key once.
-        for one in self.current:
+        for one in self.merged:
             groups[one.sender, one.row_filter, repeats[one.key]].append(one)
             repeats[one.key] += 1
         for (sender, row_filter, _), entries in groups.items():
@@ -154,10 +196,10 @@ class Selection:
             ]
             yield sender, [TableShipment(self.store.name, knowledge, changes, self._form, row_filter=row_filter)]
 
-    def discard_outdated(self, incoming: Incoming) -> None:
-        """Move the outdated entries to the conflict log. They stay gaps, so their senders bring them again."""
+    def forget_others(self, incoming: Incoming) -> None:
+        """Move `others` to the conflict log. They stay gaps, so their senders bring them again."""
         now, node = self._database.clock_us(), node_of(self._database.origin)
-        for one in self.outdated:
+        for one in self.others:
             incoming.conflicts.quarantine.by_dot[one.dot[:2]] = None
             names = one.columns, one.key_columns, one.json_columns
             kept = None if one.action == "write" else one.row

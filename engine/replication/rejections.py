@@ -1,5 +1,6 @@
 """Decides whether a row that fails a check aborts its exchange, or goes to the quarantine (:mod:`.quarantine`)."""
 
+import logging
 from collections.abc import Mapping
 from dataclasses import field
 from typing import Final
@@ -15,6 +16,8 @@ MAX_ROWS: Final = 1000
 MAX_BYTES: Final = 4 << 20
 """The limits for one table and one sender. Each row can split a range of dots, so they are fewer than `MAX_RANGES`."""
 
+_REASON_LENGTH: Final = 1000
+
 
 @lazy_dataclass()
 class Rejections:
@@ -25,36 +28,51 @@ class Rejections:
         in_any_table: whether tables without a quarantine take part, because the rows depend on rejected ones.
         earlier: the keys that this attempt omits.
         found: the keys that it has rejected.
+        rivals: keys with the unique value of another incoming row. They count only if no other key is rejected, because
+            that row may be among those.
     """
 
     sources: int = 0
     in_any_table: bool = False
     earlier: Mapping[StoredTable, Mapping[Key, Error]] = field(default_factory=dict)
     found: dict[StoredTable, dict[Key, Error]] = field(default_factory=dict)
+    rivals: dict[StoredTable, dict[Key, Error]] = field(default_factory=dict)
 
-    def add(self, store: StoredTable, key: Key, error: Error) -> None:
-        """Reject the change of a key, or raise its error. An omitted key fails again if a complete shipment lacks it."""
-        is_allowed = self.sources and (self.in_any_table or store.definition.on_error == "quarantine")
-        if not is_allowed or key in self.earlier.get(store, ()):
+    def __bool__(self) -> bool:
+        return bool(self.found or self.rivals)
+
+    def add(self, store: StoredTable, key: Key, error: Error, *, depends: bool = False, is_rival: bool = False) -> None:
+        """Reject the change of a key, or raise its error. One that `depends` on a rejected change needs no parameter.
+
+        An omitted key fails again if a complete shipment lacks it. There is no change to set aside then.
+        """
+        is_allowed = depends or self.in_any_table or store.definition.on_error == "quarantine"
+        if not (self.sources and is_allowed) or key in self.earlier.get(store, ()):
             raise error
-        self.found.setdefault(store, {}).setdefault(key, error)
-        if len(self.found[store]) > MAX_ROWS * self.sources:
-            raise full_quarantine(store, error.message)
+        errors = (self.rivals if is_rival else self.found).setdefault(store, {})
+        errors.setdefault(key, error)
+        if len(errors) > MAX_ROWS * self.sources:
+            raise self.overflow_of(store)
 
     def for_next_attempt(self) -> "Rejections":
         """Return the rejections that omit the keys found so far."""
-        united = {store: {**self.earlier.get(store, {}), **found} for store, found in self.found.items()}
+        united = {store: {**self.earlier.get(store, {}), **new} for store, new in (self.found or self.rivals).items()}
         return Rejections(self.sources, True, {**self.earlier, **united})
 
+    def overflow_of(self, store: StoredTable) -> OperationalError:
+        """Return the error of an exchange that would exceed a limit."""
+        first = next(error for some in (self.earlier or self.found or self.rivals).values() for error in some.values())
+        return OperationalError(
+            f"the quarantine of table {store.name} cannot hold more than {MAX_ROWS} rows or {MAX_BYTES >> 20} MB of one node",
+            sqlstate=PROGRAM_LIMIT_EXCEEDED,
+            detail=f"The first row was rejected with this error: {reason_of(first)}",
+            hint="Correct that row on either node. The other rows may depend on it.",
+        )
 
-def full_quarantine(store: StoredTable, reason: str) -> OperationalError:
-    """The error of an exchange that would exceed a limit."""
-    return OperationalError(
-        f"the quarantine of table {store.name} cannot hold more than {MAX_ROWS} rows or {MAX_BYTES >> 20} MB of one node",
-        sqlstate=PROGRAM_LIMIT_EXCEEDED,
-        detail=f"One row was rejected with this error: {reason}",
-        hint="Correct the rows on either node, or discard those in exdb_quarantine.",
-    )
+
+def reason_of(error: Error) -> str:
+    """Return the message and the detail of an error, with a bounded length."""
+    return ": ".join(filter(None, (error.message, error.detail)))[:_REASON_LENGTH]
 
 
 def quarantine_warning(table: str, node: int, count: int) -> str:
@@ -63,3 +81,8 @@ def quarantine_warning(table: str, node: int, count: int) -> str:
     return (
         f"node {node} has quarantined {rows} of table {without_prefixes(table)}; exdb_quarantine there has the reasons"
     )
+
+
+def report_quarantined(table: str, node: int, count: int) -> None:
+    """Log `quarantine_warning`."""
+    logging.getLogger("exdbsql.cluster").warning("%s", quarantine_warning(table, node, count))

@@ -1,7 +1,8 @@
 """Finds the rows that an eviction must keep because something depends on them. All calls need the commit lock."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 from itertools import count
 from typing import TYPE_CHECKING
 
@@ -51,7 +52,9 @@ class Children:
 
     def __init__(self, database: "EngineState", references: Sequence[Reference]) -> None:
         self._database, self._references = database, references
-        self._listed = {one: _KeyLists(database, one) for one in references if not _has_index(one)}
+        self._listed = {
+            one: KeyLists(one, partial(_new_map, database, one)) for one in references if not _has_index(one)
+        }
         self._reader = database.begin(read_only=True)
 
     def prepare(self) -> Steps[None]:
@@ -103,16 +106,19 @@ def _has_index(reference: Reference) -> bool:
     return reference.cast is None and (reference.children or reference.by_prefix) is not None
 
 
-class _KeyLists:
+def _new_map(database: "EngineState", reference: Reference) -> ScratchMap:
+    return SpilledMap(database.disk) if reference.parent.is_on_disk or reference.child.is_on_disk else {}
+
+
+class KeyLists:
     """For each value of a foreign key, a linked list of the keys whose rows have had it."""
 
-    def __init__(self, database: "EngineState", reference: Reference) -> None:
-        is_on_disk = reference.parent.is_on_disk or reference.child.is_on_disk
-        self._heads: ScratchMap = SpilledMap(database.disk) if is_on_disk else {}
-        self._links: ScratchMap = SpilledMap(database.disk) if is_on_disk else {}
+    def __init__(self, reference: Reference, new_map: Callable[[], ScratchMap]) -> None:
+        self._heads, self._links = new_map(), new_map()
         self._reference, self._numbers = reference, count(1)
 
     def add(self, items: Iterable[tuple[Key, Row]]) -> None:
+        """Add rows of the referencing table."""
         by_value = defaultdict(list)
         for key, row in items:
             if not self._reference.is_null(value := self._reference.child_value(row)):
@@ -122,6 +128,7 @@ class _KeyLists:
         self._heads.update(heads)
 
     def keys_of(self, value: Value) -> Iterator[Key]:
+        """Yield the keys that were added with a value."""
         number = self._heads.get(value, 0)
         while number:
             number, *keys = self._links.get(number, ())

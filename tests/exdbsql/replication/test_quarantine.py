@@ -6,6 +6,7 @@ import pytest
 import exdbsql
 from exdbsql.engine.placement import settings
 from exdbsql.engine.replication import pieces
+from exdbsql.engine.replication.rejections import Rejections
 
 from ..auth.test_login_in_cluster import serving
 from ..real_nodes import nodes
@@ -150,3 +151,42 @@ def test_only_distributed_tables_have_the_parameter_and_partitions_inherit_it(da
         run(con, "ALTER TABLE q SET (on_error = quarantine); CREATE TABLE q2 PARTITION OF q DEFAULT")
         run(con, "CREATE DISTRIBUTED TABLE r WITH (on_error = quarantine) AS SELECT 1")
     assert database.engine.dictionary.to_sql().count("on_error = 'quarantine'") == 4
+
+
+def test_dependents_stay_aside_without_their_parent(chain):
+    _, hub, site = chain
+    run(site, "INSERT INTO sale VALUES (30, 1); SCATTER sale TO 0")
+    run(hub, "QUARANTINE DISCARD customer; GATHER ALL FROM 1")
+    assert (sales(hub), held(hub)) == (30, HELD[1:])
+
+
+def test_a_node_that_has_evicted_a_row_does_not_delete_it_by_discarding(chain):
+    _, hub, site = chain
+    run(site, "EVICT customer WHERE id = 1 RECEIVED BY 0 CASCADE; INSERT INTO customer VALUES (5, 'e')")
+    run(hub, "UPDATE customer SET email = 'e' WHERE id = 1; SCATTER customer TO 1")
+    assert run(site, "QUARANTINE DISCARD customer WHERE id = 1") == [("customer", 1, 0)]
+    assert run(hub, "GATHER ALL FROM 1; SELECT count(*) FROM exdb_quarantine WHERE action = 'delete'") == [(0,)]
+
+
+def test_a_chain_of_dependents_takes_one_further_attempt(chain, monkeypatch):
+    (_, hub, site), attempts, repeat = chain, [], Rejections.for_next_attempt
+    monkeypatch.setattr(Rejections, "for_next_attempt", lambda self: attempts.append(1) or repeat(self))
+    run(
+        site,
+        "CREATE DISTRIBUTED TABLE r (id int PRIMARY KEY, up int REFERENCES r, u int UNIQUE) WITH (on_error = quarantine)",
+    )
+    run(
+        site, "INSERT INTO r SELECT n, nullif(n - 1, 0), n FROM generate_series(1, 20) n; SCATTER r TO 0; DELETE FROM r"
+    )
+    run(site, "INSERT INTO r SELECT -n, nullif(1 - n, 0), -n FROM generate_series(1, 20) n")
+    run(hub, "INSERT INTO r VALUES (99, 20, -1); GATHER r FROM 1")
+    assert (len(held(hub)) - len(HELD), len(attempts)) == (40, 1)
+
+
+@pytest.mark.slow
+def test_a_rejected_row_takes_no_unique_value_from_another_sender(tmp_path):
+    schema = "CREATE DISTRIBUTED TABLE r (id int PRIMARY KEY, a int UNIQUE, b int UNIQUE) WITH (on_error = quarantine)"
+    with nodes(tmp_path, (1, 0, 0), schema) as made:
+        for node, row in enumerate([(0, 0, 0), (1, 1, 0), (2, 1, 2)]):
+            run(made.connect(node), f"INSERT INTO r VALUES {row}")
+        assert run(made.connect(0), "GATHER r FROM 1, 2; SELECT id FROM r ORDER BY 1") == [(0,), (2,)]
