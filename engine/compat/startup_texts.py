@@ -20,7 +20,7 @@ def released_text(bound: BoundDefinition, changes: Changes, after: Dictionary) -
     if stored.place == "body":
         body = _Body(stored, before)
         return body, _BodyPrinter(body, changes, after, False).text()
-    read = {source.owner[0] for source in bound.log.sources.values() if isinstance(source.item, syntax.TableRef)}
+    read = {source.owner for source in bound.log.sources.values() if isinstance(source.item, syntax.TableRef)}
     read = (read - {""}) | ({stored.owner.relation} if stored.place == "policy" else set())
     altered = {
         name
@@ -57,8 +57,8 @@ class _QueryPrinter(Printer):
 
     def _item(self, item: syntax.FromItem, source: Source) -> None:
         super()._item(item, source)
-        if isinstance(item, syntax.TableRef) and source.owner[0] in self.altered:
-            if (name := self._changes.name(source.owner[0])) != source.owner[0] and name in self._mentioned:
+        if isinstance(item, syntax.TableRef) and source.owner in self.altered:
+            if (name := self._changes.name(source.owner)) != source.owner and name in self._mentioned:
                 self._edits[item.start, item.end] = f"public.{quote_name(name)}"
             start, end = span = (item.alias.start, item.alias.end) if item.alias else (item.end, item.end)
             self._edits[span] = " " + self._edits.pop(span, self._bound.text[start:end]).lstrip().removeprefix("AS ")

@@ -25,7 +25,7 @@ class Changes:
         dropped: relations, types and columns.
         retyped: columns.
         reshaped: the relations and types whose columns or labels may differ.
-        constrained: the other tables that have changed.
+        constrained: the tables whose keys or EXCLUDE constraints have changed.
         overloaded: the stored names that have a new routine.
         cascades: whether the users of dropped objects are dropped too, except those of the `restricted` columns.
     """
@@ -93,8 +93,10 @@ def changes_of(before: Dictionary, made: Dictionary, statement: ddl.DdlStatement
             changes.dropped.update(Ref("column", key, name) for name in set(former).difference(names))
             if former != names:
                 changes.reshaped.add(key)
-            elif part == "tables":
+            elif part == "tables" and old.unique_keys != new.unique_keys:
                 changes.constrained.add(key)
+        elif part == "indexes" and old.exclusion and old.table in made.tables:
+            changes.constrained.add(old.table)
     changes.dropped -= changes.renamed.keys()
     changes.reshaped.update(one.name for one in changes.dropped | changes.retyped if one.kind == "column")
     return changes

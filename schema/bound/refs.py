@@ -3,6 +3,7 @@
 from typing import NamedTuple
 
 from exdbsql.schema.lexer.stored_names import split_name
+from exdbsql.schema.model.collate_clauses import collate_clauses
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.policies import Policy
 from exdbsql.schema.model.references import Reference, code_references
@@ -16,7 +17,7 @@ class Ref(NamedTuple):
     """An object of one dictionary.
 
     Attributes:
-        kind: relation, type, schema, routine, label, or column. The field of a composite type is a column.
+        kind: relation, type, schema, collation, routine, label or column. The field of a composite type is a column.
         name: the stored name of the object, or of the relation or type that has it. A row type is its relation.
         member: the name of a column or label, or the signature of a routine.
     """
@@ -42,9 +43,11 @@ def database_of(text: StoredText) -> str:
 
 
 def spelled_objects(text: StoredText, dictionary: Dictionary) -> dict[Reference, Ref]:
-    """The relations and types that a text has by their stored names. They need no binding."""
+    """The relations, types and collations that a text has by their stored names. They need no binding."""
     names, found = Names(dictionary, STORED_PATH._replace(database=database_of(text))), {}
     for one in code_references(text.text):
         name = names.loosely(".".join(one.parts), one.parts[-2:]) if one.kind == "string" else names.referenced(one)
         found[one] = type_ref(dictionary, name) if one.kind == "type" else Ref("relation", name)
+    for parts, start, end in collate_clauses(text.text):
+        found[Reference("collation", parts, start, end)] = Ref("collation", parts[-1])
     return found

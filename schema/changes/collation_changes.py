@@ -3,17 +3,18 @@
 from collections.abc import Iterator
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.bound.changes import Changes
+from exdbsql.schema.bound.refs import Ref
 from exdbsql.schema.changes.composite_changes import refreshed
+from exdbsql.schema.changes.dependents import with_changes_followed
 from exdbsql.schema.changes.routine_drops import require_unused, without_uses
-from exdbsql.schema.changes.uses import Use, entries_with
+from exdbsql.schema.changes.uses import Use, entries_with, text_uses
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.lexer.identifiers import quote_name
-from exdbsql.schema.model.collate_clauses import collate_clauses, declared_collations, with_clauses, with_declared
+from exdbsql.schema.model.collate_clauses import collate_clauses, declared_collations, with_declared
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.parts import changed_entries, parts_of, with_entries
 from exdbsql.schema.model.schema_objects import Collation
-from exdbsql.schema.model.stored_texts import texts_of, with_texts
 from exdbsql.schema.model.table import ORDERED_METHODS, PADDING_RULE, Column, IndexColumn, IndexDef, Table, TableKind
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.collations import (
@@ -39,26 +40,21 @@ def copied(dictionary: Dictionary, source: str, name: str) -> Collation:
     return Collation(name, "libc", locale, locale)
 
 
-def with_renamed_uses(dictionary: Dictionary, name: str, new_name: str) -> Dictionary:
-    """The dictionary in which the users of a collation have its new stored name."""
-
-    def renamed(one: str) -> str:
-        return new_name if one == name else one
-
-    entries = {}
-    for part, key, value in entries_with(dictionary, ("collations", name)):
-        value = with_texts(part, value, lambda stored: with_clauses(stored.text, lambda one: quote_name(renamed(one))))
-        entries[part, key] = with_declared(part, value, renamed)
-    made = dictionary.changed(**with_entries(dictionary, entries))
-    return refreshed(dictionary, made, [key for part, key in entries if part == "types"], {}, drops=False)
+def with_renamed_uses(before: Dictionary, made: Dictionary, name: str, new_name: str) -> Dictionary:
+    """`made`, in which the users of a collation have its new stored name."""
+    entries = {
+        (part, key): with_declared(part, value, lambda one: new_name if one == name else one)
+        for part, key, value in entries_with(made, ("collations", name))
+    }
+    made = made.changed(**with_entries(made, entries))
+    made = refreshed(before, made, [key for part, key in entries if part == "types"], {}, drops=False)
+    return with_changes_followed(before, made, Changes({Ref("collation", name): new_name}))
 
 
 def collation_uses(dictionary: Dictionary, name: str) -> Iterator[Use]:
     """The objects that name a collation. A column is given like a generated one, and a domain like its default."""
+    yield from text_uses(dictionary, Ref("collation", name))
     for part, _, value in entries_with(dictionary, ("collations", name)):
-        for text in texts_of(part, value):
-            if any(parts[-1] == name for parts, _, _ in collate_clauses(text.text)):
-                yield Use(text.owner, text.place, text.member)
         if part == "tables" and value.query is not None:
             yield Use(value, "query")
         elif part == "tables":

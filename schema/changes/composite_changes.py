@@ -13,7 +13,7 @@ from exdbsql.schema.changes.alter_changes import drop_column
 from exdbsql.schema.changes.cascades import without_uses_of_type
 from exdbsql.schema.changes.comment_moves import moved_comments
 from exdbsql.schema.changes.type_rules import check_composite, in_use
-from exdbsql.schema.changes.uses import Use, dependency_lines, described, entries_with, spelled_uses
+from exdbsql.schema.changes.uses import Use, dependency_lines, described, entries_with, text_uses
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model import ddl_statements as ddl
@@ -187,7 +187,7 @@ def _without_users(before: Dictionary, made: Dictionary, name: str, *, cascade: 
     if not cascade and (columns or types):
         lines = [f"column {column} of table {table}" for table, column in columns] + [f"type {t}" for t in types]
         kind = "type" if name in before.types else "table"
-        texts = dependency_lines(made, {f"{kind} {name}": spelled_uses(before, type_ref(before, name))})
+        texts = dependency_lines(made, {f"{kind} {name}": text_uses(before, type_ref(before, name))})
         raise in_use(f"{kind} {name}", [f"{line} depends on type {name}" for line in lines] + texts)
     for table, column in columns:
         made = drop_column(made, table, column)

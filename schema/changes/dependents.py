@@ -30,7 +30,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
 from exdbsql.schema.model.routine_types import user_type_name
-from exdbsql.schema.model.stored_texts import CODE_PARTS, TEXT_PARTS, StoredText, texts_of, with_texts
+from exdbsql.schema.model.stored_texts import TEXT_PARTS, StoredText, texts_of, with_texts
 from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.versioning.overrides import overridable
 from exdbsql.schema.versioning.startup import in_startup_schema
@@ -90,11 +90,9 @@ def candidates(before: Dictionary, changes: Changes) -> set[Entry]:
     """The entries with a text that may need another spelling."""
     terms: list[Term] = [("routine", name) for name in changes.overloaded]
     terms += [term for ref in changes.renamed for term in terms_for(ref)]
+    terms += [("columns", name) for name in changes.constrained]
     found = {one for one in before.dependents(*terms) if one[0] != "indexes"}
     found.update(("indexes", name) for term in terms for name in before.references.keys(term, "indexes"))
-    found.update(
-        one for one in before.dependents(*(("columns", name) for name in changes.constrained)) if one[0] in CODE_PARTS
-    )
     # Rows and labels reach a text through any view, column, field or result that can have them.
     todo = [term for name in changes.reshaped for term in terms_for(Ref("relation", name))]
     seen = set(todo)
@@ -189,7 +187,7 @@ def reprinted(
     texts: Mapping[Place, StoredText],
     bound: dict[Place, Definition],
 ) -> Dictionary:
-    """`after` with the texts printed for it. After CASCADE, one may lack a key that it needs, and then fails when used."""
+    """`after` with the texts printed for it. One that no longer binds does not prevent a CASCADE."""
     kept, printed = _texts_at(after, (place.entry for place in texts), Changes()), dict[Place, str]()
     todo, explicit, made = [place for place in texts if place in kept], set[Place](), after
     while todo:

@@ -39,6 +39,10 @@ def renames_between(before: Dictionary, after: Dictionary, ignored: Container[st
             added = (one for one in _changed(after.types, before.types) if one.name not in before.types)
             if len(alike := [one.name for one in added if replace(old, name=one.name) == one]) == 1:
                 found.rename(Ref("type", name), alike[0])
+        elif old is not None and part == "types":  # Fields have no IDs, so a name at another position counts as lost.
+            former, fields = (list(dict(one.attributes or ())) for one in (old, after.types[name]))
+            pairs = zip(former, fields, strict=False) if len(fields) >= len(former) else ()
+            found.dropped.update(Ref("column", name, one) for one, new in pairs if one != new)
     new_names = {oid: ref for ref, oid in _oids(after, before)}
     for ref, oid in _oids(before, after):
         if (new := new_names.get(oid)) and ref.name not in ignored:

@@ -1,8 +1,12 @@
 """Applies CREATE, ALTER, DROP and COMMENT for routines. Each function checks its own privileges."""
 
 from collections.abc import Iterable
+from typing import cast
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.bound.binder import definition_binder
+from exdbsql.schema.bound.changes import Changes
+from exdbsql.schema.bound.refs import database_of
 from exdbsql.schema.changes.extension_uses import duplicate_function, replaces_member
 from exdbsql.schema.changes.ownership import new_acl, require_schema
 from exdbsql.schema.changes.routine_drops import without_routines
@@ -16,7 +20,10 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routine_lookup import find_routine, matching, support_functions
 from exdbsql.schema.model.routine_types import shown_type
 from exdbsql.schema.model.routines import INVALID_DEFINITION, Routine, RoutineName
+from exdbsql.schema.model.stored_calls import calls_in
+from exdbsql.schema.model.stored_texts import StoredText, with_texts
 from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.versioning.startup import in_startup_schema
 
 DUPLICATE_FUNCTION = "42723"
 
@@ -69,8 +76,20 @@ def create_routine(dictionary: Dictionary, statement: ddl.CreateRoutine) -> Dict
         return with_routines(dictionary, {old: replace(routine, comment=old.comment)})
     if (acl := new_acl(access, routine.key, role)) != INITIAL_ACCESS.acl(routine.key):
         access = replace(access, objects=access.objects.set(routine.key, acl))
-    overloads = (*dictionary.routines.get(routine.name, ()), routine)
+    overloads = (*dictionary.routines.get(routine.name, ()), _with_former_calls(dictionary, routine))
     return dictionary.changed(routines=dictionary.routines.set(routine.name, overloads), access=access)
+
+
+def _with_former_calls(dictionary: Dictionary, routine: Routine) -> Routine:
+    """A new routine whose own texts call the overloads that existed before it, if they can."""
+
+    def rewrite(text: StoredText) -> str:
+        if in_startup_schema() or all(call.stored(database_of(text)) != routine.name for call in calls_in(text.text)):
+            return text.text
+        bound, changes = definition_binder().bind(text, dictionary), Changes(overloaded={routine.name})
+        return text.text if bound.error else definition_binder().explicit(bound, changes, dictionary)
+
+    return cast(Routine, with_texts("routines", (routine,), rewrite)[0])
 
 
 def _owned(dictionary: Dictionary, name: RoutineName, role: str, *, or_schema: bool = False) -> Routine:

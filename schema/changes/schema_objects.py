@@ -74,7 +74,7 @@ def _renamed(dictionary: Dictionary, kind: str, name: str, new_name: str) -> Dic
         ("objects", ObjectKey(kind, new_name)): dictionary.access.objects.get(key),
     }
     made = dictionary.changed(**with_entries(dictionary, entries))
-    return collation_changes.with_renamed_uses(made, name, new_name) if kind == "collation" else made
+    return collation_changes.with_renamed_uses(dictionary, made, name, new_name) if kind == "collation" else made
 
 
 def with_moved_objects(dictionary: Dictionary, schemas: Mapping[str, str]) -> Dictionary:

@@ -8,7 +8,7 @@ from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.exclusion_changes import add_exclusion
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys, without_foreign_keys
 from exdbsql.schema.changes.type_rules import in_use, require_no_such_type, require_types
-from exdbsql.schema.changes.uses import dependency_lines, spelled_uses
+from exdbsql.schema.changes.uses import dependency_lines, text_uses
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import combined_name, did_you_mean, quote_name, quote_text
 from exdbsql.schema.model.ddl_statements import CreateTable, DropTable
@@ -122,6 +122,6 @@ def _require_unused(dictionary: Dictionary, gone: set[str], references: dict[str
     lines = [f"constraint {key} on table {child} depends on it" for child, keys in references.items() for key in keys]
     if lines:
         lines += dependency_lines(
-            dictionary, {f"table {one}": spelled_uses(dictionary, Ref("relation", one)) for one in sorted(gone)}
+            dictionary, {f"table {one}": text_uses(dictionary, Ref("relation", one)) for one in sorted(gone)}
         )
         raise in_use(f"table {', '.join(sorted(gone))}", lines)

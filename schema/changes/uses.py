@@ -38,6 +38,8 @@ def terms_for(ref: Ref) -> list[Term]:
     """The terms of the entries that may use an object."""
     if ref.kind == "routine":
         return [("routine", ref.name), routine_constant_term(bare_name(ref.name))]
+    if ref.kind == "collation":
+        return [("collations", ref.name)]
     return [SCHEMA_CONSTANTS] if ref.kind == "schema" else [(word, ref.name) for word in ("name", "columns", "type")]
 
 
@@ -84,9 +86,7 @@ def uses_of(dictionary: Dictionary, routine: Routine) -> Iterator[Use]:
             yield Use(value.range, "domain default")
         if part == "routines":
             yield from (Use(one) for one in value if routine in support_functions(dictionary, one).values())
-        for text in texts_of(part, value):
-            if calls_in(text.text) and routine_ref(routine) in definition_binder().bind(text, dictionary).references:
-                yield use_of(text)
+    yield from text_uses(dictionary, routine_ref(routine))
 
 
 def all_uses(dictionary: Dictionary, routines: Collection[Routine]) -> list[Use]:
@@ -106,14 +106,22 @@ def dependency_lines(dictionary: Dictionary, uses: Mapping[str, Iterable[Use]]) 
         if (user := described(dictionary, use)) not in lines:
             lines[user] = f"{user} depends on {what}"
             if use.place == "query":
-                pairs += [(one, user) for one in spelled_uses(dictionary, Ref("relation", use.owner.name))]
+                pairs += [(one, user) for one in text_uses(dictionary, Ref("relation", use.owner.name))]
     return list(lines.values())
 
 
-def spelled_uses(dictionary: Dictionary, ref: Ref) -> list[Use]:
-    """The objects whose texts name a relation or a type."""
-    texts = (text for part, _, value in entries_with(dictionary, *terms_for(ref)) for text in texts_of(part, value))
-    return [use_of(text) for text in texts if ref in spelled_objects(text, dictionary).values()]
+def text_uses(dictionary: Dictionary, ref: Ref) -> Iterator[Use]:
+    """The objects whose texts use a relation, type, collation or routine. Only a call needs the binder."""
+    for text in (
+        text for part, _, value in entries_with(dictionary, *terms_for(ref)) for text in texts_of(part, value)
+    ):
+        is_bound = ref.kind == "routine" and calls_in(text.text)
+        if ref in (
+            definition_binder().bind(text, dictionary).references
+            if is_bound
+            else spelled_objects(text, dictionary).values()
+        ):
+            yield use_of(text)
 
 
 def new_texts(statement: DdlStatement, before: Dictionary) -> Iterator[tuple[StoredText, Dictionary]]:

@@ -43,7 +43,6 @@ _ONLY_FOR_LOOKUPS: Final = frozenset(
         "materialized",
         "operator",
         "indexed calls",
-        "all fields",
         "partitioned",
         "partition of",
         "default of",

@@ -44,7 +44,8 @@ class Reference(NamedTuple):
     """A name in a text.
 
     Attributes:
-        kind: "relation", "type", "string" for a relation in a string constant, or "routine" for a routine in one.
+        kind: "relation", "type", "collation", "string" for a relation in a string constant,
+            or "routine" for a routine in one.
         suffix: for a type or a routine in a string constant, what follows the name, such as ``[]``.
     """
 

@@ -161,9 +161,9 @@ def test_nesting_has_a_limit():
 def test_a_view_keeps_the_fields_that_it_was_created_with(con):
     run(con, "CREATE TYPE pair AS (a int, b int)", "CREATE VIEW v AS SELECT (p).* FROM (SELECT NULL::pair AS p) s")
     con.execute("ALTER TYPE pair ADD ATTRIBUTE c int")
-    for change in ("DROP ATTRIBUTE a", "RENAME ATTRIBUTE a TO z"):
-        with pytest.raises(exdbsql.ProgrammingError, match='column "a"'):
-            con.execute(f"ALTER TYPE pair {change}")
+    with pytest.raises(exdbsql.ProgrammingError, match="view v depends on column a"):
+        con.execute("ALTER TYPE pair DROP ATTRIBUTE a")
+    con.execute("ALTER TYPE pair RENAME ATTRIBUTE a TO z")
     assert [column[0] for column in con.execute("SELECT * FROM v").description] == ["a", "b"]
 
 

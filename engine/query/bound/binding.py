@@ -11,6 +11,7 @@ from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.routines.routine_calls import typed_call
 from exdbsql.engine.query.binder.row_types import routine_type, view_row_type
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.scalars.records import value_for
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.name_log import NameLog
 from exdbsql.engine.query.semantics.operators import assigned
@@ -92,7 +93,7 @@ def _bind_expression(stored: StoredText, node: syntax.Expression, context: State
             target = next((one.type for one in columns if one.name == (member or VALUE)), None)
     elif (declared := owner.arguments[int(member)].type) not in POLYMORPHIC:
         target = base_and_domain(routine_type(context.dictionary, declared))[0]
-    value = ExpressionBinder(context, scope, QueryBinder(context), "a definition").bind(node)
+    value = value_for(ExpressionBinder(context, scope, QueryBinder(context), "a definition"), node, target)
     if target is not None:
         assigned(context, node, value, target, member)
 

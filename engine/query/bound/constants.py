@@ -79,10 +79,11 @@ def _followed(text: str, kind: SqlType, changes: Changes, after: Dictionary) -> 
 
 
 def _added_fields(bound: BoundDefinition, changes: Changes, after: Dictionary) -> Edits:
-    """``ROW(...)::t`` gets a NULL for each new field of t."""
+    """A ROW gets a NULL for each new field of the type to which it is converted."""
     edits = {}
-    for row, name in ((one.operand, one.type.parts[-1]) for one in bound.all(syntax.Cast)):
-        if isinstance(row, syntax.Row) and name in changes.reshaped and bound.row_stars.keys().isdisjoint(row.fields):
+    for row in bound.all(syntax.Row):
+        name = bound.log.constructors.get(row.start, "")
+        if name in changes.reshaped and bound.row_stars.keys().isdisjoint(row.fields):
             added = len(column_names(changes.name(name), after)) - len(column_names(name, bound.dictionary))
             end = next(one.start for one in top_level(scan(bound.text, row.start)) if one.is_symbol(")"))
             edits[end, end] = ", NULL" * added

@@ -8,7 +8,6 @@ from typing import TypeVar, cast
 from exdbsql.engine.query.binder.definitions import selected
 from exdbsql.engine.query.bound.binding import bind_text, column_names, parsed_statements, prefix_of, row_type_of
 from exdbsql.engine.query.semantics.name_log import NameLog, Referent
-from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.changes import Changes
 from exdbsql.schema.bound.refs import Ref, database_of, routine_ref, spelled_objects
 from exdbsql.schema.errors import Error, OperationalError
@@ -50,7 +49,7 @@ class BoundDefinition:
         try:
             statements, self.log = in_utc(bind_stored, bind_text, stored, dictionary)
         except Error as error:
-            if isinstance(error, OperationalError) and error.sqlstate != sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE:
+            if isinstance(error, OperationalError):
                 raise  # A cancellation says nothing about the text.
             statements, self.log, self.error = bind_stored(parsed_statements, stored), NameLog(), error
         self.roots = [selected(one) if self.offset else one.tree for one in statements]
@@ -142,15 +141,16 @@ class BoundDefinition:
         return {
             *spelled_objects(self.stored, self.dictionary).values(),
             *map(routine_ref, routines),
+            *(Ref("relation", name) for name in self.log.keys),
             *filter(None, columns),
         }
 
     @cached_property
     def row_stars(self) -> dict[syntax.Node, str]:
         """The stars that supply a whole row, with the name of its type. Unlike others, they grow with that type."""
-        rows = {one.operand: one.type.parts[-1] for one in self.all(syntax.Cast)}
+        rows = self.log.constructors
         found: dict[syntax.Node, str] = {
-            star: rows[row] for row in self.all(syntax.Row) if row in rows for star in row.fields
+            star: rows[row.start] for row in self.all(syntax.Row) if row.start in rows for star in row.fields
         }
         if self.stored.place == "body" and self.roots and (result := user_type_name(self.stored.owner.result)):
             found |= dict.fromkeys(walk(self.roots[-1]), result)
@@ -178,6 +178,7 @@ class BoundDefinition:
     def meaning(self, changes: Changes) -> list[tuple[syntax.Node, object]]:
         """What each node means, with the names that the objects have after some changes."""
         log, numbers = self.log, {node: number for number, node in enumerate(self.all(syntax.FromItem))}
+        is_reshaped = not in_startup_schema() and any(one.owner in changes.reshaped for one in log.sources.values())
 
         def column(one: Referent) -> object:
             ref, item = one.ref, one.source and one.source.item
@@ -194,7 +195,8 @@ class BoundDefinition:
             elif isinstance(node, syntax.Target):
                 yield node.label or log.labels.get(node.start)
             elif isinstance(node, syntax.Join):
-                yield list(map(column, log.joins.get(node.start, ())))
+                # Two concurrent changes can make a common column, so NATURAL survives no change of columns.
+                yield list(map(column, log.joins.get(node.start, ()))), node.is_natural and is_reshaped
             elif isinstance(node, syntax.Call | syntax.Operation):
                 yield node.start in log.calls and changes.routine(log.calls[node.start][0]).key
 

@@ -96,7 +96,7 @@ class Printer:
 
     def _item(self, item: syntax.FromItem, source: Source) -> None:
         """Choose the alias of a relation, and those of its columns."""
-        bound, alias, owner = self._bound, source.alias, source.owner[0]
+        bound, alias, owner = self._bound, source.alias, source.owner
         implied: str | None = alias
         if isinstance(item, syntax.TableRef) and owner:
             implied = bare_name(self._changes.name(owner))
@@ -111,7 +111,9 @@ class Printer:
         listed = former = [one.name for one in item.alias.columns] if item.alias else []
         if source.is_scalar and alias != source.alias:
             listed = list(source.names)
-        elif owner in self._changes.reshaped and all(item is not one.table for one in bound.all(syntax.Change)):
+        elif self._changes.reshaped & dict(source.owners).keys() and all(
+            item is not one.table for one in bound.all(syntax.Change)
+        ):
             listed = self._column_aliases(item, source)
         if (alias, listed) != (source.alias if item.alias else implied, former):
             span = (item.alias.start, item.alias.end) if item.alias else (self._end(item),) * 2
@@ -130,15 +132,17 @@ class Printer:
         )
 
     def _column_aliases(self, item: syntax.FromItem, source: Source) -> list[str]:
-        changes, (owner, old) = self._changes, source.owner
-        positions = {
-            changes.column(owner, name): at
-            for at, name in enumerate(old)
-            if Ref("column", owner, name) not in changes.dropped
-        }
-        new = column_names(changes.name(owner), self._after)
-        origins = [*map(positions.get, new), *range(len(old), len(source.names))]
-        old, new = ([*names, *["ordinality"] * (len(source.names) - len(old))] for names in (old, new))
+        changes, old, new, origins = self._changes, list[str](), list[str](), list[int | None]()
+        for owner, names in source.owners:
+            kept = {
+                changes.column(owner, name): at
+                for at, name in enumerate(names, len(old))
+                if Ref("column", owner, name) not in changes.dropped
+            }
+            current = column_names(changes.name(owner), self._after) if owner in changes.reshaped else names
+            old += names
+            new += current
+            origins += map(kept.get, current)
         fixed, taken = self._unqualified(item) if self._hides_columns else (set(), set())
         taken.update(source.names[at] for at in origins if at is not None)
         seen: list[str] = []
@@ -171,7 +175,7 @@ class Printer:
                 if len(node.parts) > 1 + (node in bound.columns):
                     new = bare_name(self._changes.routine(owner).name), *parts[1:]
             elif source is not None and (source.item or source.table) and source.item in self._aliases:
-                stored, new = self._changes.name(source.owner[0]), (self._aliases[source.item],)
+                stored, new = self._changes.name(source.owner), (self._aliases[source.item],)
                 if len(parts) > 1 and new == (bare_name(stored),):
                     new = split_name(stored)[1:]
             if new != parts:

@@ -20,7 +20,6 @@ from exdbsql.schema.changes.uses import Use
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.oids import FIRST_USER_OID
-from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.routine_lookup import difference_function
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.schema_objects import ExtendedStatistics
@@ -152,14 +151,10 @@ def _of_constraints(source: CatalogSource) -> _Edges:
 
 
 def _of_queries(source: CatalogSource) -> _Edges:
-    for name, query in source.queries.items():
+    for name in source.queries:
         rule = _address("pg_rewrite", source.oid_of.rule(name))
         yield rule, _relation(source, name), "i"
         yield rule, _relation(source, name), "n"
-        for read in sorted(read_relations(query)):
-            table = source.dictionary.tables.get(read)
-            if table is not None and table.primary_key is not None and source.needs_primary_key(query, table):
-                yield rule, _address("pg_constraint", source.oid_of.constraint(read, table.primary_key.name)), "n"
 
 
 def _of_policies(source: CatalogSource) -> _Edges:
@@ -234,10 +229,12 @@ def _of_texts(source: CatalogSource) -> _Edges:
                     yield from _calls(source, own, (one for one in known.routines[name] if one.signature == member))
                 elif kind == "type":
                     yield from _types(own, source.oid_of.type(known.types[name]))
-                elif name not in known.relation_names() or text.place in ("index", "key"):
+                elif kind == "collation" or name not in known.relation_names() or text.place in ("index", "key"):
                     continue
                 elif kind == "column":
                     yield from ((own, one, "n") for one in _columns(source, name, [member]))
+                elif (table := known.table_of_key(name)) is not None:
+                    yield own, _address("pg_constraint", source.oid_of.constraint(table.name, name)), "n"
                 elif name not in with_columns:
                     yield own, _relation(source, name), "n"
 

@@ -148,10 +148,6 @@ class CatalogSource(ABC):
         """The columns of a view."""
 
     @abstractmethod
-    def needs_primary_key(self, query: str, table: Table) -> bool:
-        """Whether a stored query relies on the table's primary key to select ungrouped columns."""
-
-    @abstractmethod
     def expression_sql(self, text: str, table: Table | None, pretty: bool = False) -> str:
         """A stored expression as PostgreSQL prints it."""
 

@@ -1,4 +1,8 @@
-"""A record of what the names in a query refer to. The binder fills it only for a definition."""
+"""A record of what the names in a query refer to. The binder fills it only for a definition.
+
+It then omits the checks that PostgreSQL leaves to the execution, such as that a view is updatable. DDL may break and
+restore these conditions, and the definition must bind in between.
+"""
 
 from __future__ import annotations
 
@@ -34,8 +38,12 @@ class Referent(NamedTuple):
     @property
     def ref(self) -> Ref | None:
         """The column of a table, a view or a composite type. A subquery has none."""
-        owner, names = self.source.owner if self.source else ("", ())
-        return Ref("column", owner, names[self.position]) if self.position < len(names) else None
+        at = self.position
+        for owner, names in self.source.owners if self.source else ():
+            if 0 <= at < len(names) and owner:
+                return Ref("column", owner, names[at])
+            at -= len(names)
+        return None
 
 
 @lazy_dataclass()
@@ -50,6 +58,8 @@ class NameLog:
         arguments: the position of the routine's argument that a name means.
         calls: the routine, and the declared type for each argument.
         constants: the type as which a string is read.
+        constructors: the composite type to which a ROW is converted.
+        keys: the primary keys that let GROUP BY omit columns.
         strings: each bound string with its offset, by its identity.
         inserted: the width of each row or query that is inserted without a list of columns.
     """
@@ -63,6 +73,8 @@ class NameLog:
     arguments: dict[int, Any] = field(default_factory=dict)
     calls: dict[int, tuple[Routine, list[str]]] = field(default_factory=dict)
     constants: dict[int, SqlType] = field(default_factory=dict)
+    constructors: dict[int, str] = field(default_factory=dict)
+    keys: set[str] = field(default_factory=set)
     strings: dict[int, tuple[Expr, int]] = field(default_factory=dict)
     inserted: dict[syntax.Node, int] = field(default_factory=dict)
 
@@ -77,7 +89,7 @@ def referent(scope: Scope, column: Visible) -> Referent:
     name, source, position = column.name, column.source, column.index
     qualifier = () if source is None or source.names[position] != name else _qualifier(scope, source, name)
     is_direct = bool(qualifier)
-    while source is not None and source.joined is not None and not source.owner[0]:
+    while source is not None and source.joined is not None and not source.owner:
         inner = source.joined[position]
         source, position, is_direct = inner.source, inner.index, False
     return Referent(name, source, position, qualifier, is_direct)

@@ -53,7 +53,7 @@ class Source:
         row_type: the composite type of the rows of a view or a function.
         used: if set, collects the positions of the columns that the statement refers to.
         item: the node that brings it into the statement.
-        fields_of: the composite type whose fields are its first columns.
+        fields_of: the `owners` of functions and of a row value.
     """
 
     alias: str
@@ -73,19 +73,23 @@ class Source:
     row_type: SqlType | None = None
     used: set[int] | None = None
     item: syntax.FromItem | None = None
-    fields_of: SqlType | None = None
+    fields_of: Sequence[tuple[str, Sequence[str]]] = ()
 
     def __post_init__(self) -> None:
         if self.table is not None:
             self.schemas = schemas_of(self.table)
 
     @property
-    def owner(self) -> tuple[str, Sequence[str]]:
-        """The stored name of the relation or type that defines its columns, and their names there."""
+    def owners(self) -> Sequence[tuple[str, Sequence[str]]]:
+        """Its columns in runs: the stored name of the relation or type that defines them or "", and their own names."""
         if self.table is not None:
-            return self.table.name, self.table.column_names
-        kind = self.row_type or self.fields_of
-        return (relation_of(kind.name), kind.shape.names) if isinstance(kind, Composite) else ("", ())
+            return [(self.table.name, self.table.column_names)]
+        return self.fields_of or [owned_fields(self.row_type)]
+
+    @property
+    def owner(self) -> str:
+        """The first of the `owners`."""
+        return self.owners[0][0]
 
     def column(self, index: int) -> Expr:
         """The expression for a column that the statement refers to."""
@@ -236,7 +240,7 @@ class Scope:
             raise self.context.error(node, "record type has not been registered", sqlstate.WRONG_OBJECT_TYPE)
         fields = [Visible(name, None, 0, value) for name, value in self.context.variable_fields(found[0])]
         source = joined_source(node.parts[-1], self.context.new_rel(), fields, [one.name for one in fields])
-        source.fields_of = found[0].type
+        source.fields_of = [owned_fields(found[0].type)]
         return source
 
     def origin(self, expr: Expr) -> Origin | None:
@@ -350,5 +354,10 @@ def table_source(table: Table, alias: str, rel: int) -> Source:
 
 def field_referents(kind: SqlType) -> list[Referent]:
     """The fields of a value, for the `NameLog`."""
-    source = Source("", 0, tuple(name for name, _ in kind.attributes or ()), (), [], fields_of=kind)
+    source = Source("", 0, tuple(name for name, _ in kind.attributes or ()), (), [], fields_of=[owned_fields(kind)])
     return [Referent(name, source, at, (), True) for at, name in enumerate(source.names)]
+
+
+def owned_fields(kind: SqlType | None, names: Sequence[str] = ()) -> tuple[str, Sequence[str]]:
+    """An item of `Source.owners` for a composite type. Any other type has the columns `names`."""
+    return (relation_of(kind.name), kind.shape.names) if isinstance(kind, Composite) else ("", names)

@@ -109,3 +109,10 @@ def test_a_view_follows_functions_and_labels(owner, connect, query):
     run(other, "ALTER FUNCTION f RENAME TO g; CREATE FUNCTION g(int) RETURNS int RETURN 2")
     run(other, "ALTER TYPE s.e RENAME VALUE 'x' TO 'y'; ALTER TYPE s.e ADD VALUE 'x'")
     assert query(owner, "SELECT f, e FROM called") == [(1, "y")]
+
+
+def test_a_view_does_not_read_the_field_that_takes_over_a_name(owner, connect):
+    run(owner, "CREATE TYPE point2 AS (x int, y int); CREATE TEMP VIEW xs AS SELECT (NULL::point2).x")
+    run(connect(), "ALTER TYPE point2 RENAME ATTRIBUTE x TO z; ALTER TYPE point2 RENAME ATTRIBUTE y TO x")
+    with pytest.raises(ProgrammingError, match='relation "xs" does not exist'):
+        owner.execute("TABLE xs")

@@ -4,6 +4,8 @@ import pytest
 
 from exdbsql import NotSupportedError, ProgrammingError
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.model.delta import apply_delta, delta_between
 from exdbsql.schema.model.dictionary import Dictionary
 
 
@@ -30,3 +32,17 @@ def test_an_overload_that_no_cast_avoids_is_refused(old, new):
     made = after(Dictionary(), f"{function.format(old)}; CREATE VIEW v AS SELECT f(1)")
     with pytest.raises(NotSupportedError, match="while view v depends"):
         after(made, function.format(new))
+
+
+@pytest.mark.parametrize("order", [1, -1])
+@pytest.mark.parametrize(
+    ("query", "change"),
+    [("SELECT a FROM t NATURAL JOIN u", "ADD x int"), ("SELECT (SELECT b FROM t) FROM u", "RENAME b TO x")],
+)
+def test_changes_that_are_harmless_only_alone_conflict(query, change, order):
+    base = after(Dictionary(), f"CREATE TABLE t (a int); CREATE TABLE u (b int); CREATE VIEW v AS {query}")
+    scripts = ["ALTER TABLE t ADD x int", f"ALTER TABLE u {change}"][::order]
+    first, second = (delta_between(base, after(base, script)) for script in scripts)
+    made = apply_delta(base, first).dictionary
+    with pytest.raises(ConflictError):
+        apply_delta(made, second)

@@ -179,7 +179,7 @@ def _require_writable(
 ) -> None:
     """Reject a value other than DEFAULT for a generated column or a GENERATED ALWAYS identity column."""
     column = table.columns[position]
-    if column.generated is None and column.identity is not Identity.ALWAYS:
+    if (column.generated is None and column.identity is not Identity.ALWAYS) or context.name_log is not None:
         return
     what = "a generated column" if column.generated is not None else "an identity column defined as GENERATED ALWAYS"
     verb = f'insert a non-DEFAULT value into column "{column.name}"'

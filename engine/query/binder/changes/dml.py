@@ -91,7 +91,7 @@ class ChangeBinder:
         if views.layers:
             self._apply_views(node)
         if context.name_log is not None:
-            context.name_log.sources[node.table.start] = views.row(self._written()).source
+            context.name_log.sources[node.table.start] = self.target
 
     def _read_view(self, node: syntax.Change, view: View) -> None:
         """Set `target` and `scan`. SELECT on the view is required only if the statement reads a column."""
@@ -215,7 +215,7 @@ class ChangeBinder:
             if node.where is not None:  # Unlike in PostgreSQL, this condition is accepted. It has no effect.
                 self.binder(self._target_scope(), "ON CONFLICT").condition(node.where)
             return OnConflict(keys)
-        if not keys:
+        if not (node.elements or node.constraint):
             message = "ON CONFLICT DO UPDATE requires inference specification or constraint name"
             raise context.error(node, message, sqlstate.SYNTAX_ERROR)
         self.views.require("UPDATE")

@@ -56,7 +56,7 @@ class TargetViews:
         self._hiding: list[Expr] = []
         self.layers: list[SimpleView] = []
         self.base: Table | View = context.view(node) or context.table(node, None)
-        while isinstance(self.base, View) and not self._has_triggers(self.base, events):
+        while isinstance(self.base, View) and context.name_log is None and not self._has_triggers(self.base, events):
             self.layers.append(self._layer(self.base, events))
             self.base = self.layers[-1].base
         self.role, self.is_read = context.role_in(self.layers[-1].view) if self.layers else "", False
@@ -98,7 +98,7 @@ class TargetViews:
         for layer in reversed(self.layers):
             source, condition = in_utc(bind_stored, self._bound, layer, source)
             conditions += [] if condition is None else [(layer.view, condition)]
-        return ViewRow(replace(source, alias=stored.alias, on_read=stored.on_read, item=stored.item), conditions)
+        return ViewRow(replace(source, alias=stored.alias, on_read=stored.on_read), conditions)
 
     def _bound(self, layer: SimpleView, below: Source) -> tuple[Source, Expr | None]:
         context, query = self._context, layer.query

@@ -15,6 +15,7 @@ from exdbsql.engine.query.library import json_records, jsonb_reading
 from exdbsql.engine.query.library.record_values import record_fields
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.column_names import column_name
+from exdbsql.engine.query.semantics.scope import owned_fields
 from exdbsql.schema import sqlstate
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
@@ -82,7 +83,8 @@ class FunctionsInFrom:
         source.is_scalar = is_scalar and not (node.with_ordinality and alias is not None and alias.columns)
         if (kind := first.call.type) is not None and kind.is_composite and len(columns) == len(kind.attributes or ()):
             source.row_type = kind
-        source.fields_of = kind if len(functions) == 1 else None
+        runs = [owned_fields(one.call.type, [column.name for column in one.columns]) for one in functions]
+        source.fields_of = [*runs, ("", ["ordinality"] * node.with_ordinality)]
         widths = tuple(len(f.columns) for f in functions)
         return FunctionScan(rel, tuple(f.call for f in functions), widths, name, node.with_ordinality)
 

@@ -115,6 +115,8 @@ class Grouping:
         if source.table is not None and (key := source.table.declared_primary_key) and not key.deferrable:
             positions = source.table.column_positions(key.columns)
             if all((source.rel, p) in grouped for p in positions):
+                if self.context.name_log is not None:
+                    self.context.name_log.keys.add(key.name)
                 self.keys.append(column)
                 return Column(column.type, column.nullable, self.rel, len(self.keys) - 1, column.name)
         raise self.context.error(

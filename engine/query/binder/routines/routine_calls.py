@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.binder.routines import inlining
-from exdbsql.engine.query.binder.routines.routine_lookup import Match, find, parameters_of, signature
+from exdbsql.engine.query.binder.routines.routine_lookup import Match, find, parameters_of, signature, values_of
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.binder.scalars import domain_casts, structures
 from exdbsql.engine.query.functions.conversions import retyped
@@ -25,6 +25,7 @@ from exdbsql.schema.errors import DatabaseError, NotSupportedError
 from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.model.access import Requirement, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_expression
@@ -92,6 +93,9 @@ def resolved_call(
     if context.name_log is not None:
         declared = [one.type.removesuffix("[]" * (found.is_expanded and one.mode == "variadic")) for one in parameters]
         context.name_log.calls.setdefault(node.start, (routine, [declared[at] for at in found.positions]))
+        for value, at in zip(values_of(node), found.positions, strict=False):
+            if isinstance(value, syntax.Row) and (name := user_type_name(declared[at])):
+                context.name_log.constructors[value.start] = name
     entries = list(zip(found.positions, found.types, given, strict=True))
     for at, parameter in enumerate(parameters):
         if at not in found.positions:

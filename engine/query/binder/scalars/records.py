@@ -19,7 +19,7 @@ from exdbsql.engine.query.semantics.partition_rows import as_parent_row, by_name
 from exdbsql.engine.query.semantics.scope import Source, Visible, field_referents
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema import sqlstate
-from exdbsql.schema.model.row_types import row_type
+from exdbsql.schema.model.row_types import relation_of, row_type
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.catalog_types import NUMBERED_ELEMENT
 from exdbsql.schema.types.composite_types import Composite, wrong_field_count
@@ -53,6 +53,8 @@ def constructor_fields(binder: ExpressionBinder, node: syntax.Row, target: SqlTy
     """
     fields: list[Expr] = []
     types = dict(enumerate(target.shape.types if isinstance(target, Composite) else ()))
+    if isinstance(target, Composite) and binder.context.name_log is not None:
+        binder.context.name_log.constructors[node.start] = relation_of(target.name)
     for part in node.fields:
         expanded, kind = star_fields(binder, part), types.get(len(fields))
         if expanded is not None:

@@ -93,15 +93,6 @@ class BoundSource(CatalogSource):
         except _UNBOUND:
             return frozenset()
 
-    def needs_primary_key(self, query: str, table: Table) -> bool:
-        if "GROUP BY" in query.upper():
-            tables = self.dictionary.tables.set(table.name, replace(table, primary_key=None))
-            try:
-                _query_columns(query, replace(self.dictionary, tables=tables))
-            except ProgrammingError:
-                return True
-        return False
-
     def _parsed(
         self, text: str, table: Table | None, aliases: tuple[str, ...] = ()
     ) -> tuple[ExpressionBinder, list[syntax.Expression]]:
