@@ -113,6 +113,7 @@ def _checked_columns(text: str, call: RoutineCall | None, names: Names) -> Colum
     if call is None:
         return None
     context = StatementContext.in_routine(parsed, names, VariableUses(SqlArguments(call)))
+    context.only_checks = call.routine.body_form != "string"  # A dump creates the keys of ON CONFLICT later.
     columns = deeply(lambda: result_columns(parsed.tree, context))
     if context.procedure is not None and context.procedure.routine.outputs:
         raise NotSupportedError("calling procedures with output arguments is not supported in SQL functions")

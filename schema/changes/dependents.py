@@ -4,7 +4,7 @@
 2. One that uses a column prevents a change of its type.
 3. Any other is bound in the old dictionary, and printed for the new one.
 4. The printed text is bound again. If its meaning differs, the definition is made explicit and printed once more.
-   If that does not help, the statement fails. DDL therefore never changes a meaning silently.
+   If that does not help, the statement fails.
 
 A definition that did not bind before follows only the stored names in its text. The expressions over a table's own row
 follow its columns in ALTER TABLE, like its keys.
@@ -97,20 +97,12 @@ def candidates(before: Dictionary, changes: Changes) -> set[Entry]:
     todo = [term for name in changes.reshaped for term in terms_for(Ref("relation", name))]
     seen = set(todo)
     for term in todo:
-        for part, key in before.dependents(term):
+        for part, key in (one for one in before.dependents(term) if one[0] in TEXT_PARTS):
             if part != "indexes" or before.indexes[key].table not in changes.reshaped:
                 found.add((part, key))
-            is_declared = term in before.structure.terms.get((part, key), ())
-            more = (
-                set(terms_for(Ref("routine" if part == "routines" else "relation", key))) - seen
-                if part in TEXT_PARTS
-                else set()
-            )
-            if more and (
-                _passes_rows(before, key)
-                if part == "views"
-                else is_declared and part in ("tables", "types", "routines")
-            ):
+            more = set(terms_for(Ref("routine" if part == "routines" else "relation", key))) - seen
+            declares = part in ("tables", "types", "routines") and term in before.structure.terms[part, key]
+            if more and (declares or (part == "views" and _passes_rows(before, key))):
                 seen |= more
                 todo += more
     return found

@@ -89,7 +89,8 @@ def _bind_expression(stored: StoredText, node: syntax.Expression, context: State
         for alias in ("old", "new") if place == "condition" else (bare_name(table.name),):
             scope.add(table_source(table, alias, context.new_rel()))
         if place in ("default", "generated", "domain default"):
-            columns = (owner if isinstance(owner, Table) else table).columns  # USING has the altered table.
+            # For ALTER COLUMN ... USING, the owner has the new types and the dictionary the old ones.
+            columns = (owner if isinstance(owner, Table) else table).columns
             target = next((one.type for one in columns if one.name == (member or VALUE)), None)
     elif (declared := owner.arguments[int(member)].type) not in POLYMORPHIC:
         target = base_and_domain(routine_type(context.dictionary, declared))[0]

@@ -68,7 +68,8 @@ def _followed(text: str, kind: SqlType, changes: Changes, after: Dictionary) -> 
             values = dict.fromkeys(types)
             for (name, part), one in zip(old.shape.attributes, value, strict=True):
                 if Ref("column", owner, name) not in changes.dropped:
-                    values[name] = converted(one, part, types[name := changes.column(owner, name)])
+                    name = changes.column(owner, name)
+                    values[name] = converted(one, part, types[name])
             return new.shape(*values.values())
         spelled = old.format(value)
         return new.parse(changes.renamed.get(Ref("label", old.name, spelled), spelled))

@@ -135,7 +135,8 @@ class BoundDefinition:
         """See `Definition`."""
         routines = chain(self.routines.values(), *map(self.callees, calls_in(self.stored.text)))
         columns = [*(one.ref for one in self.referents()), *(ref for _, ref in self.written)]
-        if self.stored.place == "body" and in_startup_schema():  # It may drop the columns that a body does not name.
+        if self.stored.place == "body" and in_startup_schema():
+            # As in release 0.3.0, a start-up schema may drop the columns that a body does not name.
             names = {token.value for token in scan(self.text)}
             columns = [one for one in columns if one and one.member in names]
         return {

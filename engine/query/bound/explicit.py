@@ -125,7 +125,7 @@ def _pin_call(bound: BoundDefinition, node: syntax.Node, changes: Changes, edits
     if changes.routine(routine).name not in changes.overloaded:
         return
     if isinstance(node, syntax.Quantified):
-        types = [types[0], f"{types[1]}[]"][: 2 - isinstance(node.right, syntax.Query)]
+        types = types[:1] if isinstance(node.right, syntax.Query) else [types[0], f"{types[1]}[]"]
     for (start, end), kind in zip(operand_spans(bound.text, node), types, strict=False):
         is_exact = bound.text[start:end].lower().endswith(closing := f" as {kind})") and bound.token(start).is_word(
             "cast"

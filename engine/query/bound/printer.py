@@ -81,9 +81,8 @@ class Printer:
         bound, renamed, at = self._bound, self._changes.renamed, self._bound.offset
         for one, ref in spelled_objects(bound.stored, bound.dictionary).items():
             if new := renamed.get(ref):
-                schema = "public." * (
-                    one.kind == "relation" and any(new == cte.name for cte in bound.all(syntax.CommonTable))
-                )
+                is_hidden = one.kind == "relation" and any(new == cte.name for cte in bound.all(syntax.CommonTable))
+                schema = "public." if is_hidden else ""
                 self._put(at + one.start, at + one.end, ref.name, new, schema + one.pointing_at(new))
         for call in calls_in(bound.stored.text):
             names = {renamed.get(routine_ref(one)) for one in bound.callees(call)}

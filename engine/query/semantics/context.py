@@ -76,7 +76,7 @@ class StatementContext:
     """The state of binding one statement against one dictionary.
 
     Attributes:
-        only_checks: the plan of a stored view is made only to validate the view or to find its columns.
+        only_checks: the plan of a definition is made only to validate it or to find its columns.
         mixes_padding: an expression chooses among char(n) values whose padding can differ.
         layout: set if the text is the sample of one with lists. Their collections count as the last `literals`.
         lifted_values: the values of the text that the sample stands for.

@@ -28,7 +28,7 @@ def arbiters(context: StatementContext, node: syntax.OnConflict, table: Table, t
     Raises:
         ProgrammingError: 42704, there is no such constraint; 42P10, nothing matches; 55000, the constraint is deferrable.
     """
-    if context.name_log is not None:
+    if context.name_log is not None or (context.only_checks and node.constraint is None):
         return _inferred(context, node, table, target)
     if node.constraint is not None:
         found: tuple[UniqueKey, ...] = (_named(context, node, table),)
@@ -77,7 +77,7 @@ def _inferred(
             raise context.unsupported(element, "an operator class in ON CONFLICT")
     bound = [_as_in_an_index(context, source, binder.bind, element.value) for element in node.elements]
     where = None if node.index_where is None else _as_in_an_index(context, source, binder.condition, node.index_where)
-    if context.name_log is not None:
+    if context.only_checks:
         return ()
     conditions = () if where is None else tuple(conjuncts(where))
     columns = {expr.index for expr in bound if isinstance(expr, Column)}
