@@ -394,10 +394,7 @@ class RowMerge:
         removed = self._target.remove(gone)
         if gone and self._filter is not None:
             self._count += removed
-            received, lost = self._dots.knowledge.received, DotSet.of(gone.values())
-            if not lost <= received:  # A filter's row also stood for the versions that it had replaced here.
-                lost |= DotSet.up_to(self._theirs.knowledge.bound)
-            self._note_evicted(lost & received)
+            self._note_evicted(DotSet.of(gone.values()) & self._dots.knowledge.received)
 
     def _note_evicted(self, dots: DotSet) -> None:
         """These changes count as received, but a filter has removed their rows. This node cannot pass them on."""

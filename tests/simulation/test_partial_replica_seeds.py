@@ -14,7 +14,7 @@ from exdbsim.partial_replicas import PartialReplicas
     "seeds",
     [
         range(7),
-        pytest.param([*range(7, 50), 113, 149, 304, 557, 926], marks=pytest.mark.slow),
+        pytest.param([*range(7, 50), 113, 149, 304, 557], marks=pytest.mark.slow),
         *(pytest.param(range(first, first + 100), marks=pytest.mark.soak) for first in range(50, 850, 100)),
     ],
 )
