@@ -1,17 +1,22 @@
 """Recognizes the changes of type that keep every value and its order, so that no row needs to be read."""
 
 from collections.abc import Callable
+from typing import Final
 
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_expression
+from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import parse_declared_type
 from exdbsql.schema.types.wider_types import holds_integers, relaxes_limit
 
 Includes = Callable[[SqlType, SqlType], bool]
+
+_EXACT_NODES: Final = nodes.ColumnRef, nodes.Logical, nodes.Not, nodes.IsNull, nodes.Between, nodes.InList
+_EXACT_OPERATORS: Final = frozenset({"=", "<>", "<", "<=", ">", ">=", "+", "-", "*"})
 
 
 def keeps_values(old: Column, new: Column, includes: Includes = relaxes_limit) -> bool:
@@ -43,4 +48,14 @@ def becomes_numeric(action: SetType, old: Table, new: Table) -> bool:
         """A cast in USING could otherwise give another scale."""
         return holds_integers(kind, former) and (not kind.scale or kind == columns[1].type)
 
-    return action.name not in in_keys and only_widens(action, *columns, fits)
+    keeps_checks = all(_only_compares(check.expression, action.name) for check in old.checks if check.is_valid)
+    return action.name not in in_keys and keeps_checks and only_widens(action, *columns, fits)
+
+
+def _only_compares(condition: str, column: str) -> bool:
+    """Whether a condition has the same result for an integer in a column as for the equal numeric."""
+    for node in walk(parse_expression(condition)):
+        is_exact = isinstance(node, _EXACT_NODES) or (isinstance(node, nodes.Operation) and node.op in _EXACT_OPERATORS)
+        if not is_exact and any(isinstance(one, nodes.ColumnRef) and one.parts[-1] == column for one in walk(node)):
+            return False
+    return True

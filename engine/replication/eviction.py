@@ -13,10 +13,13 @@ reserves nothing that could fail another commit, and may stop after any step.
 A cascade first tests rules 2 and 4 for all rows that depend on a matching row. If they pass, it evicts them children first.
 """
 
+from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeAlias
+from itertools import chain, groupby
+from operator import itemgetter
+from typing import TYPE_CHECKING, Final, Protocol, TypeAlias
 
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -37,7 +40,6 @@ from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import Condition, Inventory, RowChoice, RowFilter
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.threads.steps import Steps
-from exdbsql.schema.types.codec import is_identical
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
@@ -50,8 +52,8 @@ Counts: TypeAlias = tuple[dict[str, int], dict[str, int]]
 
 LockFreeRows: TypeAlias = Callable[[Space, Sequence[Key]], AbstractContextManager[Sequence[Key]]]
 
-MAX_DEPTH: Final = 100
-"""A cascade follows so many references from a matching row. A row with a longer chain stays."""
+MAX_FAMILY: Final = 100_000
+"""A cascade keeps so many references in memory. A row with more dependents stays."""
 
 
 class Hooks(Protocol):
@@ -97,60 +99,98 @@ class Eviction:
         with closing(table.matching()) as found:
             for cost, wanted in found:
                 rows = {key: row for key, row in wanted.items() if row is not None}
-                is_cascade = table.choice.cascades and table.references and rows
-                if is_cascade:
-                    yield from self._cascade(_Level(table, rows))
-                table.kept += len(rows) - self._evict(table, table.unchanged(wanted) if is_cascade else wanted)
+                gone = self._evict(table, wanted)
+                left = [key for key in rows if key not in gone]
+                if left and table.choice.cascades:
+                    yield from self._cascade(table, left)
+                    left = list(filter(table.store.newest, left))
+                table.kept += len(left)
                 yield cost
 
-    def _evict(self, table: "_TableEviction", wanted: Mapping[Key, Row | None]) -> int:
+    def _evict(self, table: "_TableEviction", wanted: Mapping[Key, Row | None]) -> Collection[Key]:
         for other in self._tables.values():  # Otherwise one step would have to follow a whole table's eviction.
             other.children.catch_up()
         return table.evict(wanted)
 
-    def _cascade(self, level: "_Level") -> Steps[None]:
+    def _cascade(self, table: "_TableEviction", keys: Sequence[Key]) -> Steps[None]:
         reader = self._database.begin(read_only=True)
         try:
-            held = yield from self._held([level], reader)
-            free = {key: row for key, row in level.rows.items() if key not in held}
-            yield from self._evict_children([level, _Level(level.table, free)], reader)
+            family = _Family((table, key) for key in keys if (row := table.store.newest(key)) and table.choice(row))
+            is_whole = yield from self._find_dependents(family, reader)
+            for owner, members in groupby(family.in_order_of_eviction() if is_whole else (), itemgetter(0)):
+                for some in pieces(key for _, key in members):
+                    for cost, rows in owner.read(some, RowChoice.of(None)):
+                        changed = set(owner.store.changed_keys(reader.snapshot, rows))
+                        self._evict(owner, {key: row for key, row in rows.items() if key not in changed})
+                        yield cost
         finally:
             reader.end()
+        if not is_whole and (half := len(keys) // 2):
+            yield from self._cascade(table, keys[:half])
+            yield from self._cascade(table, keys[half:])
 
-    def _levels_below(self, path: Sequence["_Level"], reader: Reads) -> Iterator[tuple["_Level", dict[Key, Key]]]:
-        """Yield pieces of the children of the last level, each with the keys of their parents. Cycles are cut."""
-        table, rows = path[-1]
-        table.children.catch_up()
-        for reference in table.references:
-            if (child := self._tables.get(reference.child.name)) is None:
-                raise altered_during("an eviction", table.store)
-            above = [level.rows for level in path if level.table is child]
-            found = ((*item, key) for key, row in rows.items() for item in table.children.of(reference, row, reader))
-            for piece in pieces(one for one in found if not any(one[0] in keys for keys in above)):
-                yield _Level(child, {key: row for key, row, _ in piece}), {key: parent for key, _, parent in piece}
-
-    def _held(self, path: Sequence["_Level"], reader: Reads) -> Steps[set[Key]]:
-        """Return the keys of the last level that must stay, or on which such a row depends."""
-        table, rows = path[-1]
-        free = table.free_among(rows) if len(path) <= MAX_DEPTH + 1 else {}
-        held = rows.keys() - free
-        yield len(rows)
-        for level, parents in self._levels_below([*path[:-1], _Level(table, free)], reader):
-            held.update(map(parents.__getitem__, (yield from self._held([*path, level], reader))))
-        return held
-
-    def _evict_children(self, path: Sequence["_Level"], reader: Reads) -> Steps[None]:
-        for level, _ in self._levels_below(path, reader) if len(path) <= MAX_DEPTH + 1 else ():
-            yield from self._evict_children([*path, level], reader)
-            self._evict(level.table, level.table.unchanged(level.rows))
-            yield len(level.rows)
+    def _find_dependents(self, family: "_Family", reader: Reads) -> Steps[bool]:
+        """Complete a family, or return False if it is too large."""
+        while family.unread:
+            table, keys = family.unread.popitem()
+            table.children.catch_up()
+            for cost, rows in table.read(keys, RowChoice.of(None)):
+                free = table.free_among({key: row for key, row in rows.items() if row is not None})
+                family.held.update((table, key) for key in rows.keys() - free)
+                yield cost
+                for one in table.references:
+                    if (below := self._tables.get(one.child.name)) is None:
+                        raise altered_during("an eviction", table.store)
+                    found = ((key, child) for key, row in free.items() for child in table.children.of(one, row, reader))
+                    for pairs in pieces(found):
+                        for key, child in pairs:
+                            family.add((table, key), (below, child))
+                        if family.size > MAX_FAMILY:
+                            return False
+                        yield len(pairs)
+        return True
 
 
-class _Level(NamedTuple):
-    """Some rows of one table, on the way from the matching rows to their dependents."""
+_Member: TypeAlias = tuple["_TableEviction", Key]
 
-    table: "_TableEviction"
-    rows: dict[Key, Row]
+
+class _Family:
+    """Some matching rows, and the rows that depend on them.
+
+    Attributes:
+        unread: by table, the members whose children are still to be added.
+        held: the members that fail rule 2 or 4.
+        size: the number of references.
+    """
+
+    def __init__(self, roots: Iterable[_Member]) -> None:
+        self._parents: dict[_Member, list[_Member]] = {root: [] for root in roots}
+        self._roots, self.held, self.size = set(self._parents), set[_Member](), 0
+        self.unread: dict[_TableEviction, list[Key]] = defaultdict(list)
+        for table, key in self._parents:
+            self.unread[table].append(key)
+
+    def add(self, parent: _Member, child: _Member) -> None:
+        if child not in self._parents:
+            self.unread[child[0]].append(child[1])
+        if child != parent:
+            self._parents.setdefault(child, []).append(parent)
+            self.size += 1
+
+    def in_order_of_eviction(self) -> list[_Member]:
+        """Return the roots without a held dependent or a cycle, each after its dependents."""
+        children = Counter(chain.from_iterable(self._parents.values()))
+        order = [one for one in self._parents if not children[one] and one not in self.held]
+        for member in order:  # It grows meanwhile. No child of a held member has been added.
+            for parent in self._parents[member]:
+                children[parent] -= 1
+                if not children[parent]:
+                    order.append(parent)
+        chosen: dict[_Member, None] = {}
+        for member in reversed(order):
+            if member in self._roots or any(parent in chosen for parent in self._parents[member]):
+                chosen[member] = None
+        return list(reversed(chosen))
 
 
 class _TableEviction:
@@ -185,7 +225,8 @@ class _TableEviction:
         self._receipts = receipts
 
     def waits_for(self, child: StoredTable) -> bool:
-        return self.has_referenced_rows and any(reference.child is child for reference in self.references)
+        has_rest = self.has_referenced_rows and self.kept > 0
+        return has_rest and any(reference.child is child for reference in self.references)
 
     def matching(self) -> Generator[tuple[int, dict[Key, Row | None]], None, None]:
         """Yield pieces of the matching rows and of the tombstones, each after its cost."""
@@ -201,23 +242,19 @@ class _TableEviction:
             )
             reader = self._database.begin(read_only=True)
             try:
-                yield from self._pieces((key for key, _ in reader.range_items(index, low, high)), choice)
+                yield from self.read((key for key, _ in reader.range_items(index, low, high)), choice)
             finally:
                 reader.end()
         if choice.matches is not None and not usable:
-            yield from self._pieces(self._keys_after({}), choice)
+            yield from self.read(self._keys_after({}), choice)
         elif len(self._dots.items()) > store.count():
-            yield from self._pieces(self._keys_after(self._dots.swept), RowChoice(None))
-
-    def unchanged(self, rows: Mapping[Key, Row | None]) -> dict[Key, Row | None]:
-        """Return the rows that are still the newest."""
-        return {key: row for key, row in rows.items() if is_identical(self.store.newest(key), row)}
+            yield from self.read(self._keys_after(self._dots.swept), RowChoice(None))
 
     def _keys_after(self, vector: Mapping[int, int]) -> Iterator[Key]:
         return (key for _, block in self._dots.blocks_unknown_to(vector) for key in block.values())
 
-    def _pieces(self, wanted: Iterable[Key], choice: RowChoice) -> Iterator[tuple[int, dict[Key, Row | None]]]:
-        """Nothing is read ahead, because commits run between the pieces."""
+    def read(self, wanted: Iterable[Key], choice: RowChoice) -> Iterator[tuple[int, dict[Key, Row | None]]]:
+        """Like `matching`, for some keys. Nothing is read ahead, because commits run between the pieces."""
         store = self.store
         for keys in pieces(wanted):
             while keys:
@@ -231,8 +268,8 @@ class _TableEviction:
         with self._hooks.lock_free_rows(rows_of(self.store), list(self._confirmed(rows))) as free:
             return without_pending_use(self._database, self.store, {key: rows[key] for key in free})
 
-    def evict(self, wanted: Mapping[Key, Row | None]) -> int:
-        """Evict those of some newest rows and tombstones that pass rules 2 to 4. Return the number of the rows."""
+    def evict(self, wanted: Mapping[Key, Row | None]) -> Collection[Key]:
+        """Evict those of some newest rows and tombstones that pass rules 2 to 4. Return the keys of the rows."""
         database, store, dots = self._database, self.store, self._confirmed(wanted)
         candidates = {key: row for key in dots if (row := wanted[key]) is not None}
         with self._hooks.lock_free_rows(rows_of(store), list(candidates)) as free:
@@ -241,7 +278,7 @@ class _TableEviction:
             evict_keys(database, store, {key: dots[key] for key in dots if key in gone or key not in candidates}, gone)
         self.has_referenced_rows |= len(gone) < len(unused)
         self.evicted += len(gone)
-        return len(gone)
+        return gone
 
     def _confirmed(self, rows: Mapping[Key, Row | None]) -> dict[Key, Dot]:
         dots = {key: dot for key, dot in zip(rows, self._dots.get_many(list(rows)), strict=True) if dot is not None}

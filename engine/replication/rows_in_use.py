@@ -72,14 +72,14 @@ class Children:
         self._reader.end()
         self._reader = self._database.begin(read_only=True)
 
-    def of(self, reference: Reference, row: Row, reader: Reads) -> Iterator[tuple[Key, Row]]:
-        """Yield the rows of a snapshot that reference a row, perhaps twice. `catch_up` must have followed the snapshot."""
+    def of(self, reference: Reference, row: Row, reader: Reads) -> Iterator[Key]:
+        """Yield the keys in a snapshot that reference a row, perhaps twice. `catch_up` must have followed the snapshot."""
         if reference.is_null(value := _referenced(reference, row)):
             return iter(())
         if reference not in self._listed:
-            return ((key, child) for _, key, child in reference.children_seen(reader, {value: None}))
+            return (key for _, key, _ in reference.children_seen(reader, {value: None}))
         found = ((key, reader.get(reference.child, key)) for key in self._listed[reference].keys_of(value))
-        return ((key, child) for key, child in found if child and reference.child_value(child) in (value,))  # NaN too
+        return (key for key, child in found if child and reference.child_value(child) in (value,))  # NaN too
 
     def unreferenced(self, rows: dict[Key, Row]) -> dict[Key, Row]:
         """Return the rows that can go together. The call follows `catch_up`."""
@@ -89,8 +89,8 @@ class Children:
         has_chains = any(one.child is one.parent for one in self._references)
         for key, row in (
             [*reversed(rows.items()), *rows.items()] if has_chains else rows.items()
-        ):  # They run either way.
-            found = ((one, child) for one in self._references for child, _ in self.of(one, row, self._reader))
+        ):  # Parents may precede or follow.
+            found = ((one, child) for one in self._references for child in self.of(one, row, self._reader))
             if key not in gone and all(
                 one.child is one.parent and (child == key or child in gone) for one, child in found
             ):

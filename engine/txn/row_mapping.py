@@ -27,9 +27,9 @@ class Source(NamedTuple):
     Attributes:
         position: of the old column, or None. For a computed column, it is the one whose values may be unchanged.
         constant: the value of all rows, if there is no position.
-        labels: the renamed labels, if the values belong to an enum or composite type that has changed.
+        labels: None if the values keep their form. Otherwise the renamed labels of their enum type, if any.
         is_computed: an expression gives the value.
-        scale: from feature level 4, the scale of the numerics that integers become. `labels` is empty then.
+        scale: from feature level 4, the scale of the numerics that integers become.
     """
 
     position: int | None = None

@@ -2,6 +2,7 @@
 
 It begins with the first revision of the table's layout, because IDs are comparable only within one chain of layouts.
 ``"2"`` is the column with the ID 2, and ``"2:1"`` is its enum label with the ID 1. Renames therefore keep the text.
+The column is ``"2n"`` after a change from integer to numeric, because an earlier filter could then match other rows.
 """
 
 from collections.abc import Iterator
@@ -80,6 +81,6 @@ def _is_user_defined(cast: syntax.Cast, dictionary: Dictionary) -> bool:
 def _meanings(table: Table, layout: Layout) -> Iterator[tuple[str, str]]:
     """Yield the ID and the SQL of each column and enum label."""
     for column, stored in zip(table.columns, layout.columns, strict=True):
-        yield str(stored.id), quote_name(column.name)
+        yield str(stored.id) + "n" * (stored.scale is not None), quote_name(column.name)
         for label, label_id in zip(labels_of(column), stored.label_ids, strict=True):
             yield f"{stored.id}:{label_id}", constant_sql(label, column.type.element or column.type)

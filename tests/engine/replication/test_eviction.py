@@ -371,3 +371,20 @@ def test_a_condition_reads_only_a_range_of_an_index(start, where):
     assert evict(site, replace(choice, matches=lambda row: tested.append(row) or choice(row))) == (3, 0)
     assert len(tested) <= 6
     assert (ids(site), site.engine.exchange.tombstones("t")) == ([1, 2, *range(6, 40)], 0)
+
+
+def test_a_cascade_reads_a_row_once_however_many_paths_reach_it(start):
+    _, site = start(schema=("CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, a int REFERENCES t, b int REFERENCES t)",))
+    collect(site, 1, 50, "greatest(g - 1, 1), greatest(g - 2, 1)")
+    assert site.do("evict", cascading(site, "id = 1"), [0]).evicted == {"t": 50}
+
+
+def test_a_row_that_stays_keeps_the_children_of_its_matching_parent(start, monkeypatch):
+    monkeypatch.setattr("exdbsql.engine.replication.eviction.MAX_FAMILY", 4)
+    _, site = start(schema=(TABLE.replace("up int", "up int REFERENCES t"), CHILD))
+    collect(site, 1, 5, "CASE g WHEN 2 THEN 1 END")
+    site.run("INSERT INTO c SELECT n, up FROM unnest('{1,3,3,4,5,5,5,5,5}'::int[]) WITH ORDINALITY u (up, n)")
+    site.do("scatter", None, [0])
+    site.run("INSERT INTO c VALUES (0, 2)")
+    site.do("evict", cascading(site, None), [0])
+    assert (ids(site), ids(site, "c")) == ([1, 2, 5], [0, 1, 5, 6, 7, 8, 9])

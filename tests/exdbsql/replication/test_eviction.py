@@ -53,3 +53,14 @@ def test_reinserts_into_a_partition_are_reported_after_crashes_and_an_offline_st
             (warning,) = hub.take_notices()
             assert "replaced 2 rows of table p1 on node 0" in warning
             assert hub.execute("SELECT rule FROM exdb_conflicts").fetchall() == [("reinsert",)] * 2
+
+
+@pytest.mark.slow
+def test_a_filter_confirms_no_row_that_matches_it_only_as_a_numeric(tmp_path):
+    with nodes(tmp_path, (1, 0)) as made:
+        hub, send = made.connect(0), "SCATTER x WHERE (v / 10 > 1) TO 1"
+        for text in ("INSERT INTO x VALUES ('a', 15)", send, "ALTER TABLE x ALTER v TYPE numeric"):
+            hub.execute(text)
+        assert hub.evict(["x"], [1], cascade=True).kept == {"x": 1}
+        hub.execute(send)
+        assert made.connect(1).execute("SELECT v FROM x").fetchall() == [(15,)]

@@ -183,6 +183,7 @@ def test_other_wider_types(cluster, migrate):
         "ALTER parent TYPE bigint USING parent::smallint",
         "ALTER n TYPE bigint",
         *(f"ALTER {column} TYPE numeric" for column in ("id", "parent")),
+        "ADD m int CHECK (m / 2 = 1); ALTER TABLE c ALTER m TYPE numeric",
         "ADD m int; ALTER TABLE c ALTER m TYPE numeric(11, 2)",
         "ADD m int; ALTER TABLE c ALTER m TYPE numeric USING m::numeric(12, 2)",
         "ADD CONSTRAINT k CHECK (n > 0) NOT VALID; ALTER TABLE c VALIDATE CONSTRAINT k",
@@ -329,7 +330,7 @@ def test_rows_on_disk_are_saved_in_flat_memory(cluster, monkeypatch):
 
 @pytest.mark.parametrize("form", ["{}", "BEGIN; {}; COMMIT"])
 def test_integers_become_numerics(cluster, migrate, writer, form):
-    run(cluster.origin, "ALTER TABLE d ADD a int, ADD b bigint; CREATE INDEX ON d (a)")
+    run(cluster.origin, "ALTER TABLE d ADD a int CHECK (a + 1 > -9), ADD b bigint; CREATE INDEX ON d (a)")
     cluster.away.execute("INSERT INTO d VALUES (1, 'a', -5, 6), (2, 'b', NULL, 0)")
     writer.execute("INSERT INTO d VALUES (3, 'c', 7, 8)")
     actions = "ADD c int DEFAULT 9", "ALTER a TYPE numeric(12, 2), ALTER b TYPE numeric USING b::numeric"
