@@ -3,13 +3,15 @@
 from exdbsql.engine.query.bound.binding import column_names
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.explicit import explicit_text
-from exdbsql.engine.query.bound.printer import Printer
+from exdbsql.engine.query.bound.printer import Printer, dotted
 from exdbsql.engine.query.semantics.scope import Source
 from exdbsql.schema.bound.changes import Changes
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import tokenize
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.references import replaced
+from exdbsql.schema.model.stored_calls import calls_in
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import walk
 
@@ -17,6 +19,12 @@ from exdbsql.schema.syntax.tree import walk
 def released_text(bound: BoundDefinition, changes: Changes, after: Dictionary) -> tuple[BoundDefinition, str]:
     """An equivalent definition in the old dictionary, and its text for the new one."""
     stored, before = bound.stored, bound.dictionary
+    if changes.overloaded and not changes.renamed:
+        captured = BoundDefinition(stored, after).routines.keys() - bound.routines.keys()
+        calls = (one for one in calls_in(stored.text) if one.start in captured)
+        return bound, replaced(
+            stored.text, {(one.start, one.end): dotted("pg_catalog", bare_name(one.parts[-1])) for one in calls}
+        )
     if stored.place == "body":
         body = _Body(stored, before)
         return body, _BodyPrinter(body, changes, after, False).text()
@@ -66,10 +74,12 @@ class _QueryPrinter(Printer):
 
 
 class _Body(BoundDefinition):
-    """Its ``*`` and the names of its results follow the columns."""
+    """Its names are resolved again after a change. The release refused only a rename to one of these names."""
 
     def is_equivalent(self, other: BoundDefinition, changes: Changes) -> bool:
-        return _of_objects(self, changes) == _of_objects(other, Changes())
+        names = {one.parts[-1] for one in self.all(syntax.ColumnRef)}
+        was_refused = any(ref.kind == "column" and name in names for ref, name in changes.renamed.items())
+        return not was_refused or _of_objects(self, changes) == _of_objects(other, Changes())
 
 
 def _of_objects(bound: BoundDefinition, changes: Changes) -> list[object]:

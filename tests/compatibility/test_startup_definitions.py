@@ -33,7 +33,12 @@ MIGRATIONS = """
     CREATE POLICY own ON job USING (job.owner = user AND EXISTS (SELECT FROM run WHERE took > cost));
     CREATE FUNCTION cheapest(since timestamptz DEFAULT '2024-01-01') RETURNS int
         RETURN (SELECT cost FROM job WHERE EXISTS (SELECT * FROM run WHERE run.id = job.id) ORDER BY cost LIMIT 1);
+    CREATE FUNCTION on_host(host text) RETURNS bigint RETURN (SELECT count(host) FROM run NATURAL JOIN job);
+    CREATE MATERIALIZED VIEW fresh AS SELECT * FROM (SELECT id FROM job WHERE state = 'new') j;
+    CREATE VIEW roots AS SELECT sqrt(n), sqrt(n::float8) AS exact, * FROM generate_series(1, 2) n;
+    CREATE FUNCTION sqrt(int) RETURNS int RETURN 0;
     ALTER TABLE run ADD host text;
+    ALTER TABLE run ADD owner text;
     ALTER TABLE job RENAME cost TO price;
     ALTER TABLE job ALTER tries TYPE bigint;
     ALTER TABLE run RENAME TO attempt;
