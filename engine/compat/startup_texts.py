@@ -13,7 +13,6 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import replaced
 from exdbsql.schema.model.stored_calls import calls_in
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.syntax.tree import walk
 
 
 def released_text(bound: BoundDefinition, changes: Changes, after: Dictionary) -> tuple[BoundDefinition, str]:
@@ -41,7 +40,7 @@ def released_text(bound: BoundDefinition, changes: Changes, after: Dictionary) -
     )
     if not (altered or lists_fields):
         return bound, Printer(bound, changes, after, False).text()
-    outside = walk(bound.roots[0], lambda node: not isinstance(node, syntax.Query))  # The own columns of a policy.
+    outside = bound.outside_statements()  # The own columns of a policy.
     edits = {(one.start, one.end): quote_name(one.parts[-1]) for one in outside if isinstance(one, syntax.ColumnRef)}
     bound = BoundDefinition(stored._replace(text=bound.edited(edits)), before) if stored.place == "policy" else bound
     bound = BoundDefinition(stored._replace(text=explicit_text(bound, Changes(), before)), before)

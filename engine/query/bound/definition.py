@@ -59,6 +59,10 @@ class BoundDefinition:
         """The nodes of one class."""
         return [node for node in self.nodes if isinstance(node, kind)]
 
+    def outside_statements(self) -> set[syntax.Node]:
+        """The nodes of an expression that are in none of its subqueries."""
+        return {node for root in self.roots for node in walk(root, lambda node: not isinstance(node, syntax.Statement))}
+
     def token(self, start: int, skipped: int = 0) -> Token:
         """The token at an offset, or a later one."""
         return next(islice(scan(self.text, start), skipped, None))

@@ -46,7 +46,7 @@ def explicit_text(bound: BoundDefinition, changes: Changes, after: Dictionary) -
 
 def _qualified_columns(bound: BoundDefinition, names: Container[str]) -> Edits:
     """Only a statement has several relations. A conflict target takes no qualifier."""
-    plain = {node for root in bound.roots for node in walk(root, lambda node: not isinstance(node, syntax.Statement))}
+    plain = bound.outside_statements()
     plain.update(node for element in bound.all(syntax.IndexElement) for node in walk(element))
     edits = {}
     for node, (_, one) in bound.columns.items():

@@ -162,7 +162,8 @@ class Printer:
         if any(item in walk(join) for join in bound.all(syntax.Join) if join.alias):
             return fixed, set(self._mentioned)
         labels = {key.value for query in bound.all(syntax.Query) for key in query.order} - bound.columns.keys()
-        names = {node.parts[0] for node in bound.all(syntax.ColumnRef) if len(node.parts) == 1 and node not in labels}
+        safe = bound.outside_statements() | labels
+        names = {node.parts[0] for node in bound.all(syntax.ColumnRef) if len(node.parts) == 1 and node not in safe}
         return fixed, names | {one.name for one in merged}
 
     def _qualifiers(self) -> None:
