@@ -15,7 +15,15 @@ from exdbsql.schema.types.wider_types import holds_integers, relaxes_limit
 
 Includes = Callable[[SqlType, SqlType], bool]
 
-_EXACT_NODES: Final = nodes.ColumnRef, nodes.Logical, nodes.Not, nodes.IsNull, nodes.Between, nodes.InList
+_EXACT_NODES: Final = (
+    nodes.ColumnRef,
+    nodes.Logical,
+    nodes.Not,
+    nodes.IsNull,
+    nodes.IsDistinct,
+    nodes.Between,
+    nodes.InList,
+)
 _EXACT_OPERATORS: Final = frozenset({"=", "<>", "<", "<=", ">", ">=", "+", "-", "*"})
 
 
@@ -40,7 +48,7 @@ def only_widens(action: SetType, old: Column, new: Column, includes: Includes) -
 
 
 def becomes_numeric(action: SetType, old: Table, new: Table) -> bool:
-    """Whether an action turns the integers of a column into numerics. No key may have them, because keys keep their form."""
+    """Whether an action turns the integers of a column into numerics, and so changes no key and no result of a check."""
     in_keys = [name for key in (*old.foreign_keys, old.primary_key) if key is not None for name in key.columns]
     columns = old.column(action.name), new.column(action.name)
 
@@ -48,11 +56,11 @@ def becomes_numeric(action: SetType, old: Table, new: Table) -> bool:
         """A cast in USING could otherwise give another scale."""
         return holds_integers(kind, former) and (not kind.scale or kind == columns[1].type)
 
-    keeps_checks = all(_only_compares(check.expression, action.name) for check in old.checks if check.is_valid)
+    keeps_checks = all(_keeps_result(check.expression, action.name) for check in old.checks if check.is_valid)
     return action.name not in in_keys and keeps_checks and only_widens(action, *columns, fits)
 
 
-def _only_compares(condition: str, column: str) -> bool:
+def _keeps_result(condition: str, column: str) -> bool:
     """Whether a condition has the same result for an integer in a column as for the equal numeric."""
     for node in walk(parse_expression(condition)):
         is_exact = isinstance(node, _EXACT_NODES) or (isinstance(node, nodes.Operation) and node.op in _EXACT_OPERATORS)

@@ -52,8 +52,8 @@ Counts: TypeAlias = tuple[dict[str, int], dict[str, int]]
 
 LockFreeRows: TypeAlias = Callable[[Space, Sequence[Key]], AbstractContextManager[Sequence[Key]]]
 
-MAX_FAMILY: Final = 100_000
-"""A cascade keeps so many references in memory. A row with more dependents stays."""
+MAX_FAMILY: Final = 50_000
+"""A cascade follows at most this many references at once. It orders them in one step."""
 
 
 class Hooks(Protocol):
@@ -70,6 +70,7 @@ class Eviction:
         self, database: "EngineState", hooks: Hooks, tables: Sequence[tuple[StoredTable, Dots, Condition | None]]
     ) -> None:
         self._database = database
+        self._staying: set[_Member] = set()  # of a recent family, so that the next pieces do not read it again
         self._tables = {table[0].name: _TableEviction(database, hooks, *table) for table in tables}
 
     def check_tables(self) -> None:
@@ -113,11 +114,15 @@ class Eviction:
         return table.evict(wanted)
 
     def _cascade(self, table: "_TableEviction", keys: Sequence[Key]) -> Steps[None]:
+        """Evict rows with their dependents. If these are too many, it takes each half of the rows in turn."""
         reader = self._database.begin(read_only=True)
         try:
             family = _Family((table, key) for key in keys if (row := table.store.newest(key)) and table.choice(row))
             is_whole = yield from self._find_dependents(family, reader)
-            for owner, members in groupby(family.in_order_of_eviction() if is_whole else (), itemgetter(0)):
+            order = family.free_members() if is_whole else []
+            if (is_whole or len(keys) == 1) and (staying := family.parents.keys() - order):
+                self._staying = staying if len(self._staying) > 2 * MAX_FAMILY else self._staying | staying
+            for owner, members in groupby(family.below_roots(order), itemgetter(0)):
                 for some in pieces(key for _, key in members):
                     for cost, rows in owner.read(some, RowChoice.of(None)):
                         changed = set(owner.store.changed_keys(reader.snapshot, rows))
@@ -135,7 +140,9 @@ class Eviction:
             table, keys = family.unread.popitem()
             table.children.catch_up()
             for cost, rows in table.read(keys, RowChoice.of(None)):
-                free = table.free_among({key: row for key, row in rows.items() if row is not None})
+                free = table.free_among(
+                    {key: row for key, row in rows.items() if row and (table, key) not in self._staying}
+                )
                 family.held.update((table, key) for key in rows.keys() - free)
                 yield cost
                 for one in table.references:
@@ -158,37 +165,45 @@ class _Family:
     """Some matching rows, and the rows that depend on them.
 
     Attributes:
+        parents: for each member, the members that it references.
         unread: by table, the members whose children are still to be added.
         held: the members that fail rule 2 or 4.
         size: the number of references.
     """
 
     def __init__(self, roots: Iterable[_Member]) -> None:
-        self._parents: dict[_Member, list[_Member]] = {root: [] for root in roots}
-        self._roots, self.held, self.size = set(self._parents), set[_Member](), 0
+        self.parents: dict[_Member, list[_Member]] = {root: [] for root in roots}
+        self._roots, self.held, self.size = set(self.parents), set[_Member](), 0
         self.unread: dict[_TableEviction, list[Key]] = defaultdict(list)
-        for table, key in self._parents:
+        for table, key in self.parents:
             self.unread[table].append(key)
 
     def add(self, parent: _Member, child: _Member) -> None:
-        if child not in self._parents:
+        if child not in self.parents:
             self.unread[child[0]].append(child[1])
         if child != parent:
-            self._parents.setdefault(child, []).append(parent)
+            self.parents.setdefault(child, []).append(parent)
             self.size += 1
 
-    def in_order_of_eviction(self) -> list[_Member]:
-        """Return the roots without a held dependent or a cycle, each after its dependents."""
-        children = Counter(chain.from_iterable(self._parents.values()))
-        order = [one for one in self._parents if not children[one] and one not in self.held]
-        for member in order:  # It grows meanwhile. No child of a held member has been added.
-            for parent in self._parents[member]:
-                children[parent] -= 1
-                if not children[parent]:
-                    order.append(parent)
+    def free_members(self) -> list[_Member]:
+        """Return the members without a held dependent or a cycle, each after its dependents.
+
+        A held member is a leaf, because its children were not read. Without it, its ancestors never come up.
+        """
+        children, order = Counter(chain.from_iterable(self.parents.values())), []
+        level = [one for one in self.parents if not children[one] and one not in self.held]
+        while level:
+            order += sorted(level, key=lambda one: one[0].store.name)
+            parents = [parent for one in level for parent in self.parents[one]]
+            children.subtract(parents)
+            level = [one for one in dict.fromkeys(parents) if not children[one]]
+        return order
+
+    def below_roots(self, order: Sequence[_Member]) -> list[_Member]:
+        """Keep the roots among `free_members`, and their dependents."""
         chosen: dict[_Member, None] = {}
         for member in reversed(order):
-            if member in self._roots or any(parent in chosen for parent in self._parents[member]):
+            if member in self._roots or any(parent in chosen for parent in self.parents[member]):
                 chosen[member] = None
         return list(reversed(chosen))
 
