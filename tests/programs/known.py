@@ -173,3 +173,9 @@ def literal_compared_with_composite(d):
     """The literal takes the composite type (docs/sql.md). PostgreSQL reads it as a `record`, which has no input."""
     is_read = not d.actual.sqlstate or d.actual.message.startswith("malformed record literal")
     return d.expected.message.startswith("input of anonymous composite types") and is_read
+
+
+@known
+def type_in_missing_schema(d):
+    """A cast reports that the type is missing, and PostgreSQL that its schema is."""
+    return (d.expected.sqlstate, d.actual.sqlstate) == ("3F000", "42704") and d.actual.message.startswith('type "')

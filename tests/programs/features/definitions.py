@@ -52,9 +52,11 @@ CHANGES = (
     "UPDATE lt SET p.n = k, m = 'z' WHERE id = k",
     "INSERT INTO lu VALUES (9, k)",
     "INSERT INTO lv SELECT * FROM lv WHERE id = k",
+    # In PostgreSQL, DO UPDATE depends on all columns. Here RETURNING does.
     "INSERT INTO lt (id, b) VALUES (1, k) ON CONFLICT (id) DO UPDATE SET b = lt.b + excluded.b RETURNING *",
     "DELETE FROM lu USING lt WHERE c = b + k AND lu IS NOT NULL",
-    "MERGE INTO lu USING lt s ON s.id = lu.id WHEN MATCHED THEN UPDATE SET c = b + k",
+    # PostgreSQL 15 records no dependency on a column that MERGE only assigns.
+    "MERGE INTO lu USING lt s ON s.id = lu.id WHEN MATCHED THEN UPDATE SET c = c + b + k",
 )
 OTHERS = (
     "CREATE POLICY d ON lt USING (m = 'x' OR EXISTS (SELECT FROM lu s WHERE c = b AND s.id <> lt.id))",
