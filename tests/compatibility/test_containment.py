@@ -91,6 +91,8 @@ def test_the_optional_fields_that_level_1_lacks():
         "Table.strict_conflicts",
         "StorageSetting.storage",
         "StorageSetting.strict_conflicts",
+        "Table.on_error",
+        "StorageSetting.on_error",
         "Table.on_conflict",
         "StorageSetting.on_conflict",
     }

@@ -108,7 +108,7 @@ class ConflictLog:
     def to_wire(self) -> list[Any]:
         """Return the constructor's arguments, as the last fields of a record. An empty log has none."""
         entries, aliases = self._entries(), self.aliases.to_wire()
-        if self.quarantine.by_dot:  # only from feature level 4
+        if self.quarantine.by_dot:
             return [self.total, entries, *(aliases or [b""]), self.quarantine.to_bytes()]
         return [self.total, entries, *aliases] if self.total or entries or aliases else []
 
