@@ -10,6 +10,7 @@ from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.scrub import REST_S
 from exdbsql.engine.disk.sorted_files import SortedFiles
+from waiting import eventually
 
 PER_BLOCK = 40
 """A block has fewer of the values below."""
@@ -94,7 +95,7 @@ def test_a_compaction_reports_damage(disk):
     pairs = fill(space := disk.new_space(), range(100)) | fill(space, range(50))
     path = damage(disk, pairs[bytes(4)])
     disk.rocks.compact(b"\0", b"\xff")
-    disk._renew()
+    eventually(lambda: (disk._renew(), disk.damage)[1])  # RocksDB logs the cause after it has counted the error.
     assert str(path) in disk.damage
 
 

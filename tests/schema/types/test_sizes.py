@@ -88,7 +88,7 @@ def test_the_estimates_are_close_to_the_allocated_memory(database, name):
     assert store.count() == len(SAMPLES[name])
     for value, array in store.rows_at().values():
         for one, row, slack in ((value, (value, None), 64), (array, (None, array), 128)):
-            real = allocated_bytes(one)
+            real = min(allocated_bytes(one) for _ in range(2))  # Another thread or a shared table can add to one.
             if name == "jsonpath":  # The copies share their text through the parser's cache.
                 real += sum(sys.getsizeof(path.text) for path in (array if one is array else [value]))
             for estimate in (size_of(row) - size_of((None, None)), estimated_bytes([one])):
