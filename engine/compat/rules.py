@@ -17,9 +17,9 @@ from exdbsql.engine.compat.level_1 import (
     renames,
     texts,
 )
-from exdbsql.engine.compat.startup_texts import released_text
+from exdbsql.engine.compat.startup_texts import released_text, was_followed
 from exdbsql.engine.ddl.alterations import conversion_style
-from exdbsql.schema.changes.dependents import register_startup_printer
+from exdbsql.schema.changes.dependents import StartupRules, register_startup_rules
 from exdbsql.schema.versioning.overrides import Overrides, register_fallback
 
 MODULES: Final = (
@@ -47,4 +47,4 @@ STARTUP_RULES: Final = Overrides(
 """The rules of level 1 for a start-up script, which converts its rows under its own settings."""
 
 register_fallback(LEVEL_1_RULES)
-register_startup_printer(released_text)
+register_startup_rules(StartupRules(was_followed, released_text))

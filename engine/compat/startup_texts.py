@@ -12,7 +12,29 @@ from exdbsql.schema.lexer.tokens import tokenize
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import replaced
 from exdbsql.schema.model.stored_calls import calls_in
+from exdbsql.schema.model.table import Table
 from exdbsql.schema.syntax import nodes as syntax
+
+
+def was_followed(bound: BoundDefinition, changes: Changes) -> bool:
+    """The release followed no keys, and no columns that a text gets from a function or a composite value."""
+    if changes.overloaded or any(ref.kind != "column" for ref in changes.renamed):
+        return True
+    if bound.stored.place in ("body", "condition"):
+        return bool(changes.reshaped)
+    if isinstance(owner := bound.stored.owner, Table) and owner.name in changes.reshaped:
+        return True
+    return bool(changes.reshaped & _relations_of(bound)) or _lists_fields(bound, changes)
+
+
+def _relations_of(bound: BoundDefinition) -> set[str]:
+    read = {source.owner for source in bound.log.sources.values() if isinstance(source.item, syntax.TableRef)}
+    return (read - {""}) | ({bound.stored.owner.relation} if bound.stored.place == "policy" else set())
+
+
+def _lists_fields(bound: BoundDefinition, changes: Changes) -> bool:
+    columns = (one for one in bound.references if one.kind == "column")
+    return ").*" in bound.stored.text and any(one.name in changes.reshaped for one in columns)
 
 
 def released_text(bound: BoundDefinition, changes: Changes, after: Dictionary) -> tuple[BoundDefinition, str]:
@@ -27,18 +49,13 @@ def released_text(bound: BoundDefinition, changes: Changes, after: Dictionary) -
     if stored.place == "body":
         body = _Body(stored, before)
         return body, _BodyPrinter(body, changes, after, False).text()
-    read = {source.owner for source in bound.log.sources.values() if isinstance(source.item, syntax.TableRef)}
-    read = (read - {""}) | ({stored.owner.relation} if stored.place == "policy" else set())
     altered = {
         name
-        for name in read
+        for name in _relations_of(bound)
         if bare_name(name) != bare_name(changes.name(name))
         or (name in changes.reshaped and column_names(name, before) != column_names(name, after))
     }
-    lists_fields = ").*" in stored.text and any(
-        one.kind == "column" and one.name in changes.reshaped for one in bound.references
-    )
-    if not (altered or lists_fields):
+    if not (altered or _lists_fields(bound, changes)):
         return bound, Printer(bound, changes, after, False).text()
     outside = bound.outside_statements()  # The own columns of a policy.
     edits = {(one.start, one.end): quote_name(one.parts[-1]) for one in outside if isinstance(one, syntax.ColumnRef)}

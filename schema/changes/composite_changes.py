@@ -36,6 +36,7 @@ from exdbsql.schema.types.nested_types import (
     with_parts,
 )
 from exdbsql.schema.types.sql_types import TEXT, SqlType
+from exdbsql.schema.versioning.startup import in_startup_schema
 
 
 def change_attributes(dictionary: Dictionary, old: SqlType, action: ddl.ChangeAttributes) -> Dictionary:
@@ -140,7 +141,7 @@ def _require_no_constructors(before: Dictionary, made: Dictionary, name: str) ->
     wider = refreshed(before, wider, [name], {}, drops=True)
     for part, key, _ in entries_with(made, ("type", name)):
         value = value_of(wider, part, key)
-        for text in () if value is None else texts_of(part, value):
+        for text in () if value is None or in_startup_schema() else texts_of(part, value):
             try:
                 checked_definition(text, wider)
             except Error as error:

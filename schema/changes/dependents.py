@@ -43,14 +43,25 @@ _USED_BY: Final = {
 }
 
 
-StartupPrinter = Callable[[Any, Changes, Dictionary], tuple[Definition, str]]
-_startup_printer: StartupPrinter | None = None
+class StartupRules(NamedTuple):
+    """How a start-up schema treats its definitions, whose texts must equal those of stored data.
+
+    Attributes:
+        follows: whether some changes affect a definition.
+        printed: the printer to try first.
+    """
+
+    follows: Callable[[Any, Changes], bool]
+    printed: Callable[[Any, Changes, Dictionary], tuple[Definition, str]]
 
 
-def register_startup_printer(printer: StartupPrinter) -> None:
-    """Set the printer that a start-up schema tries first, because its texts must equal those of stored data."""
-    global _startup_printer
-    _startup_printer = printer
+_startup: StartupRules | None = None
+
+
+def register_startup_rules(rules: StartupRules) -> None:
+    """Set the rules for all start-up schemas of this process."""
+    global _startup
+    _startup = rules
 
 
 class Place(NamedTuple):
@@ -73,6 +84,8 @@ def with_changes_followed(before: Dictionary, made: Dictionary, changes: Changes
     after = with_declarations(before, made, changes)
     texts = kept_texts(before, after, changes, candidates(before, changes))
     bound = {place: definition_binder().bind(found[0], before) for place, found in texts.items()}
+    if in_startup_schema() and _startup:
+        bound = {place: one for place, one in bound.items() if _startup.follows(one, changes)}
     uses = dropped_uses(before, after, changes)
     for place, definition in bound.items():
         for ref in definition.references:
@@ -82,7 +95,7 @@ def with_changes_followed(before: Dictionary, made: Dictionary, changes: Changes
         uses.setdefault(ref, []).extend(Use(one, "condition") for one in listing)
     _require_same_types(before, changes, uses)
     after = without_lost(before, after, changes, {ref: uses[ref] for ref in changes.dropped})
-    after = reprinted(before, after, changes, {one: found[0] for one, found in texts.items()}, bound)
+    after = reprinted(before, after, changes, {one: texts[one][0] for one in bound}, bound)
     return made if after is made else replace(after, version=made.version)
 
 
@@ -185,8 +198,8 @@ def reprinted(
     while todo:
         binder = definition_binder()
         for place in todo:
-            if in_startup_schema() and _startup_printer and place not in explicit:
-                bound[place], printed[place] = _startup_printer(bound[place], changes, after)
+            if in_startup_schema() and _startup and place not in explicit:
+                bound[place], printed[place] = _startup.printed(bound[place], changes, after)
             else:
                 printed[place] = binder.printed(bound[place], changes, after, place in explicit)
         made = with_new_texts(after, printed)

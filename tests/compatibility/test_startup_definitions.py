@@ -45,8 +45,19 @@ MIGRATIONS = """
     ALTER TYPE state RENAME VALUE 'new' TO 'open';
 """
 
+INDIRECT = """
+    CREATE TYPE size AS (w int, h int);
+    CREATE TABLE part (id int PRIMARY KEY, name text, cost int, size size DEFAULT row(1, 2));
+    CREATE FUNCTION parts() RETURNS SETOF part LANGUAGE sql AS 'TABLE part';
+    CREATE VIEW listed AS SELECT * FROM parts();
+    CREATE VIEW grouped AS SELECT id, name FROM part GROUP BY id;
+    ALTER TABLE part DROP CONSTRAINT part_pkey, ADD CONSTRAINT by_id PRIMARY KEY (id);
+    ALTER TABLE part ALTER cost TYPE bigint, ADD note text;
+    ALTER TYPE size ADD ATTRIBUTE d int;
+"""
 
-@pytest.mark.parametrize("schema", [SCHEMA, MIGRATIONS], ids=["types", "migrations"])
+
+@pytest.mark.parametrize("schema", [SCHEMA, MIGRATIONS, INDIRECT], ids=["types", "migrations", "indirect"])
 def test_later_corrections_change_no_definition(schema):
     code = "exdbsql.init_runtime(); print(exdbsql.load_dictionary(sys.argv[1]).to_sql(), end='')"
     former = released.run(code, schema, commit=released.LEVEL_3_COMMIT)

@@ -146,7 +146,7 @@ class BoundDefinition:
         return {
             *spelled_objects(self.stored, self.dictionary).values(),
             *map(routine_ref, routines),
-            *(Ref("relation", name) for name in self.log.keys),
+            *(Ref("relation", name) for name in self.log.keys if not in_startup_schema()),
             *filter(None, columns),
         }
 
