@@ -39,7 +39,7 @@ from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.query.templates import Template
 from exdbsql.engine.txn.routine_host import Variable, Variables
 from exdbsql.schema.bound.binder import register_binder
-from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
@@ -142,7 +142,7 @@ class Planner:
         return self._undisturbed(prepared), tuple(uses.uses)
 
     def _undisturbed(self, prepare: Callable[..., Bound], *arguments: Any) -> Bound:
-        """DDL changes tables in place, which can make planning fail. An error that repeats has another cause."""
+        """DDL changes tables in place, which can make planning fail. A SQL error that repeats has another cause."""
         failure = None
         while True:
             plans = self.current()
@@ -151,7 +151,7 @@ class Planner:
             except Exception as error:
                 if plans.database is self.catalog.in_force or failure == repr(error):
                     raise
-                failure = repr(error)
+                failure = repr(error) if isinstance(error, Error) else None
                 continue
             if plans.database is self.catalog.in_force:
                 return bound

@@ -190,13 +190,13 @@ class Bound(NamedTuple):
     def typed(self, types: ParameterTypes) -> Bound:
         """The typed plan. A parameter whose own type makes the statement invalid keeps the type of its context."""
         prepare = partial(self.statement.prepare_typed, self.dictionary)
-        with suppress(*_INVALID):
+        with suppress(*_INVALID), self.statement.dependencies.planning_again():
             return prepare(self.sql, types)
         best = self
         accepted: set[int] = set()
         for group in groups_to_try(self.statement.slots, types):
             tried = accepted | group
-            with suppress(*_INVALID):
+            with suppress(*_INVALID), self.statement.dependencies.planning_again():
                 best = prepare(self.sql, tuple(t if i in tried else None for i, t in enumerate(types)))
                 accepted = tried
         return best

@@ -62,9 +62,10 @@ def _explain(inner: Bound, options: ExplainOptions, txn: Any, values: tuple[Any,
     assert inner.statement.plan_for is not None
     lacks_values = options.generic_plan and inner.statement.slots
     start = perf_counter()
-    plan = inner.statement.plan_for(None if lacks_values else Execution(txn, txn.by_table, values))
-    times = {"Planning Time": _ms_since(start)}
-    root = deeply(lambda: plan_tree(plan.bound, inner.dictionary, plan.statistics))
+    with inner.statement.dependencies.planning_again():
+        plan = inner.statement.plan_for(None if lacks_values else Execution(txn, txn.by_table, values))
+        times = {"Planning Time": _ms_since(start)}
+        root = deeply(lambda: plan_tree(plan.bound, inner.dictionary, plan.statistics))
     summary: Properties = {"Settings": _changed_settings(txn)} if options.settings else {}
     if options.analyze:
         start = perf_counter()

@@ -10,6 +10,7 @@ import pytest
 from exdbsql.database.database import Database
 from exdbsql.engine.ddl import definitions
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.query import compilation
 from exdbsql.schema.errors import ConflictError, Error
 
 pytestmark = pytest.mark.threads
@@ -96,3 +97,33 @@ def test_statements_beside_alter_table_and_indexes(database: Database) -> None:
     assert not problems
     for store in database.engine.tables.values():
         store.check()
+
+
+@pytest.mark.parametrize("disturbed", [{1, 2, 3}, {2}, {3}])
+@pytest.mark.parametrize("explain", ["", "EXPLAIN "])
+@pytest.mark.parametrize("value", [3, 2.5], ids=["generic", "typed"])
+def test_an_index_is_dropped_before_the_code_of_its_plan_is_generated(database, monkeypatch, disturbed, explain, value):
+    con, other = database.connect(), database.connect()
+    other.autocommit = True
+    other.execute("CREATE TABLE u AS SELECT g AS a, g AS b FROM generate_series(1, 200) g")
+    other.execute("CREATE INDEX by_a ON u (a)")
+    generate, calls = compilation.compile_statement, []
+
+    def run_elsewhere(sql):
+        thread = threading.Thread(target=other.execute, args=(sql,))
+        thread.start()
+        thread.join()
+
+    def without_index(*arguments, **options):
+        calls.append(arguments)
+        if len(calls) not in disturbed:
+            return generate(*arguments, **options)
+        run_elsewhere("DROP INDEX by_a")
+        try:
+            return generate(*arguments, **options)
+        finally:
+            run_elsewhere("CREATE INDEX by_a ON u (a)")
+
+    monkeypatch.setattr(compilation, "compile_statement", without_index)
+    rows = con.execute(explain + "SELECT b FROM u WHERE a = 2 AND b < ?", (value,)).fetchall()
+    assert "by_a" in str(rows) if explain else rows == [(2,)]
