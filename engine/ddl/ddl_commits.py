@@ -23,15 +23,14 @@ from exdbsql.engine.ddl.definitions import (
 )
 from exdbsql.engine.ddl.index_problems import review_table
 from exdbsql.engine.ddl.own_writes import has_client_writes
+from exdbsql.engine.ddl.reference_checks import check_references, may_remove_parents
 from exdbsql.engine.ddl.rehearsal import completing, verify_index_keys
 from exdbsql.engine.ddl.resolution import catch_up, resolve
-from exdbsql.engine.ddl.schema_change import check_references, prepare_schema_change
+from exdbsql.engine.ddl.schema_change import prepare_schema_change
 from exdbsql.engine.ddl.stores import has_new_index_keys
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.commit_dots import StoreDots, new_dots
-from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import certification, commits, constraints
 from exdbsql.engine.txn.catalogs import PrivateCatalog
@@ -160,31 +159,20 @@ def _check_deferred(database: EngineState, transaction: Transaction, catalog: Pr
     Those lack the exclusion indexes of created tables, and skip NOT VALID foreign keys to altered tables. They also
     trust a foreign key that is immediate, although other DDL can make it so at any time before this commit.
     """
-    began_at = transaction.snapshot if transaction.has_one_snapshot else transaction.first_snapshot
-    links = catalog.links
-
-    def may_be_retimed(reference: Reference) -> bool:
-        return database.retimed_at.get(reference.child.definition.id, 0) > began_at
-
     for store, writes in changes:
         for index in store.exclusions if store.definition.id not in catalog.shared else ():
             if index.key.deferrable:
                 constraints.check_index(transaction.by_table[store], index, transaction.snapshot)
-        for one in (*links.outgoing.get(store, ()), *links.incoming.get(store, ())):
-            if not one.key.is_valid and may_be_retimed(one):  # Its new orphans cannot be told from the old ones.
-                raise definitions_conflict()
         if altered := catalog.altered.get(store.definition.id):
-            for one in links.incoming.get(store, ()):
-                is_unchecked = may_be_retimed(one) or transaction.deferral.is_deferred(one.key)
-                if is_unchecked and (altered.has_other_stored_keys or _may_remove_parents(one, writes)):
+            for one in catalog.links.incoming.get(store, ()):
+                is_unchecked = _may_be_retimed(database, transaction, one) or transaction.deferral.is_deferred(one.key)
+                if is_unchecked and (altered.has_other_stored_keys or may_remove_parents(one, writes)):
                     check_new_orphans(transaction, one.whole or one, database.links.incoming.get(altered.origin, ()))
 
 
-def _may_remove_parents(reference: Reference, writes: Writes) -> bool:
-    """Only a deletion removes a value of the primary key."""
-    if not {*reference.parent_positions} <= {*reference.parent.definition.key_positions}:
-        return True
-    return bool(writes.deletions) if type(writes) is SpilledWrites else None in writes.values()
+def _may_be_retimed(database: EngineState, transaction: Transaction, reference: Reference) -> bool:
+    began_at = transaction.snapshot if transaction.has_one_snapshot else transaction.first_snapshot
+    return database.retimed_at.get(reference.child.definition.id, 0) > began_at
 
 
 def _check_conflicts(
@@ -204,6 +192,9 @@ def _check_conflicts(
             commits.check_first_committer(origin, writes, snapshot)
         if store.reserved:
             constraints.check_reservations(store, writes, holder)
+        for one in (*catalog.links.outgoing.get(store, ()), *catalog.links.incoming.get(store, ())):
+            if not one.key.is_valid and _may_be_retimed(database, transaction, one):
+                raise definitions_conflict()  # Its new orphans cannot be told from the old ones.
     if isinstance(transaction, SerializableTransaction):
         transaction.reads = public_reads(catalog, transaction.reads)
         check_reads(database, transaction)

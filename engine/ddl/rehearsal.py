@@ -8,6 +8,7 @@ from typing import Final
 from exdbsql.engine.builds.builder import Builder, Builds, Completion, Rehearsal
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.ddl.definitions import SchemaChange
+from exdbsql.engine.ddl.reference_checks import early_reference_checks
 from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.ddl.stores import altered_store, has_new_index_keys, indexes_for, new_store
 from exdbsql.engine.mvcc.base.versions import Key
@@ -21,7 +22,7 @@ from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.commits import Changes, changes_of, has_checked_snapshot
 from exdbsql.engine.txn.foreign_keys import NO_LINKS
 from exdbsql.engine.txn.index_keys import CostlyKeys, IndexKeys
-from exdbsql.engine.txn.large.early_checks import Known, check_ahead, rules_of
+from exdbsql.engine.txn.large.early_checks import Check, Known, check_ahead, rules_of
 from exdbsql.engine.txn.large.publication import move_tables, must_move, run_cancellable
 from exdbsql.engine.txn.rebuilds import unique_definitions
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
@@ -103,11 +104,16 @@ def rehearse(
         known = Known(outline.waivers, database.head[0], committed)
         if transaction is not None:
             known = _known_on_origin(database, transaction, known)
-    before = tables.made
+    before, further = tables.made, list[tuple[SpilledWrites, Check]]()
     if resolved is not None:
         _alter_tables(database, tables, resolved, written, rehearsal, transaction is not None)
         if any(type(writes) is SpilledWrites for writes in written.values()):
-            _complete_tables(database, tables, before)
+            _add_created_tables(database, tables)
+            with database.commit_lock:
+                tables.links = NO_LINKS
+                if database.dictionary is before:  # Otherwise the commit checks the foreign keys itself.
+                    tables.link(database)
+                    further += early_reference_checks(database, tables, resolved, written)
     changes = {}
     for table in outline.tables:
         if table.table_id in written and (store := tables.stores.get(tables.ids.get(table.table_id, table.table_id))):
@@ -122,7 +128,7 @@ def rehearse(
     if has_spilled:
         for store in changes:
             finish_conversion(database, store)
-        rehearsal.follow_others = _Preparation(database, tables, changes, known).renew
+        rehearsal.follow_others = _Preparation(database, tables, changes, known._replace(further=further)).renew
         rehearsal.follow_others(rehearsal)
 
 
@@ -263,16 +269,11 @@ def _alter_tables(
             stores[table.id], tables.indexes[store] = store, indexes
 
 
-def _complete_tables(database: EngineState, tables: SchemaChange, before: Dictionary) -> None:
-    """Add the created tables and the foreign keys."""
+def _add_created_tables(database: EngineState, tables: SchemaChange) -> None:
     for table in filter(None, map(tables.made.table_by_id, tables.touched)):
         if table.id not in tables.stores:
             store = tables.stores[table.id] = new_store(database, table)
             tables.indexes[store] = indexes_for(store, table, tables.made)
-    with database.commit_lock:
-        tables.links = NO_LINKS
-        if database.dictionary is before:  # Otherwise the commit checks them itself.
-            tables.link(database)
 
 
 @in_own_context

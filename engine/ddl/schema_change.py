@@ -5,22 +5,18 @@ evaluates no default, USING or CHECK (R14). It fails if another commit has chang
 violate a new index.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl.column_ids import with_column_ids
 from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, complete_installation
 from exdbsql.engine.ddl.layouts import layouts_after
 from exdbsql.engine.ddl.node_local_rows import carry_dots
-from exdbsql.engine.ddl.referenced_partitions import shrunk_references
 from exdbsql.engine.ddl.stores import Verifies, altered_store, indexes_for, new_store
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.foreign_key_checks import Written, orphaned_values, validate_rows, violation_except
-from exdbsql.engine.txn.foreign_keys import Reference, Waivers
+from exdbsql.engine.txn.foreign_key_checks import Written
 from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
-from exdbsql.schema.changes.relabelling import former_keys
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import apply_delta
 from exdbsql.schema.model.layouts import NO_LAYOUTS
@@ -109,97 +105,3 @@ def _alter(
         carry_dots(old, store)
     row_change = None if change.mapping is None else change.mapping.row_change(old.definition, table)
     schema_change.rebuilt_tables[old] = store, row_change
-
-
-def check_references(
-    database: SchemaOwner,
-    schema_change: SchemaChange,
-    resolved: ResolvedDdl,
-    written: Written,
-    has_changed: Callable[[int], bool],
-    waivers: Waivers,
-) -> None:
-    """Repeat the origin's checks of foreign keys whose tables have changed since its snapshot.
-
-    Args:
-        database: before the schema change.
-        schema_change: made from `resolved`.
-        resolved: the DDL.
-        written: the rows that the same commit changes, by final table id.
-        has_changed: whether another commit has changed the table with an id since the snapshot.
-        waivers: the values that the commit does not check.
-
-    Raises:
-        IntegrityError: 23503.
-        ConflictError: the key is NOT VALID, so its new orphans cannot be told from the old ones.
-    """
-    relied_on = [
-        (one, change.table_id)
-        for change in resolved.tables
-        for one in _relied_on(database, schema_change, change, written, has_changed)
-    ]
-    relied_on += [(one, 0) for one, _, _ in shrunk_references(database.links, schema_change.links)]
-    for reference, table_id in relied_on:
-        child, parent = reference.child.definition.id, reference.parent.definition.id
-        is_unchecked = reference.key.deferrable and parent == table_id and parent in written
-        if not reference.key.is_valid and has_changed(child):
-            raise constraints.changed_source_conflict(reference.child.name)
-        tables = child, *(store.definition.id for store in reference.parent_stores)
-        is_outdated = reference.key.is_valid and (is_unchecked or any(map(has_changed, tables)))
-        if is_outdated and validate_rows(reference, written) is not None:
-            tolerated = {*waivers.get(reference.name, ()), *_former_orphans(database, reference)}
-            if (violation := violation_except(reference, written, tolerated)) is not None:
-                raise violation
-
-
-def _former_orphans(database: SchemaOwner, reference: Reference) -> Iterator[object]:
-    """The values that earlier waivers have left without a parent, if the commit does not add or validate the key."""
-    child = database.tables_by_id.get(reference.child.definition.id)
-    for former in () if child is None else database.links.outgoing.get(child, ()):
-        if former.key == reference.key:
-            yield from orphaned_values(former, former.child.rows_at())
-
-
-def _relied_on(
-    database: SchemaOwner,
-    schema_change: SchemaChange,
-    change: TableChange,
-    written: Written,
-    has_changed: Callable[[int], bool],
-) -> Iterator[Reference]:
-    """The new foreign keys of a table, and those to it if it loses values that the write set does not show."""
-    old, store = database.tables_by_id[change.table_id], schema_change.stores[change.table_id]
-    if change.has_new_references:
-        yield from (one for one in schema_change.links.outgoing.get(store, ()) if one.key.is_valid)
-    mapping = change.mapping
-    keys = former_keys(old.definition, store.definition, written.get(change.table_id, ()))
-    doubtful = [
-        one
-        for one in schema_change.links.incoming.get(store, ())
-        if one.key.deferrable or any(has_changed(table.definition.id) for table in (one.child, *one.parent_stores))
-    ]
-    is_replaced = doubtful and mapping is not None and any(old.newest(key) is not None for key in keys)
-    for reference in doubtful:
-        is_computed = mapping is not None and any(mapping.sources[at].is_computed for at in reference.parent_positions)
-        if (
-            change.is_emptied
-            or is_computed
-            or (is_replaced and not _keeps_values(database, reference, change, written))
-        ):
-            yield reference
-
-
-def _keeps_values(database: SchemaOwner, reference: Reference, change: TableChange, written: Written) -> bool:
-    """Whether the written rows keep what an unchanged, valid foreign key references, so that it needs no scan."""
-    old, child = database.tables_by_id[change.table_id], database.tables_by_id.get(reference.child.definition.id)
-    projection = None if change.mapping is None or change.has_new_keys else change.mapping.projection(old.definition)
-    is_unchanged = child is not None and reference.key.is_valid and reference.key in child.definition.foreign_keys
-    return (
-        is_unchanged
-        and projection is not None
-        and all(
-            row is not None and reference.parent_value(row) == reference.parent_value(projection.convert(before))
-            for key, row in written[change.table_id].items()
-            if (before := old.newest(key)) is not None
-        )
-    )

@@ -231,4 +231,7 @@ def rehearsed_entry(engine: Engine, resolved: ResolvedDdl | None, rows: WriteSet
             rehearsal.catch_up()
         except FAILURES as error:
             log.debug("the rehearsal of an entry failed: %s", type(error).__name__)
+        except Exception:  # noqa: BLE001  # No outcome depends on a rehearsal, so the node must not stop.
+            log.exception("the rehearsal of an entry failed")
+            builds.close()
         yield

@@ -361,7 +361,7 @@ class ReplicatedStateMachine:
 
     def expects_long(self) -> bool:
         """Whether even a short entry may take long, because it ends a large commit or the move of a table."""
-        return bool(self.stages.by_id) or self._engine.placement.is_moving
+        return self.has_stages() or self._engine.placement.is_moving
 
     def is_brief(self, command: bytes) -> bool:
         """Whether a command takes time only in proportion to its size. DDL and staged commits do not."""

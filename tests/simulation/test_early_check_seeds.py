@@ -14,6 +14,7 @@ from exdbsim.runs import first_failure, run_seed
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import NORMAL
 from exdbsql.engine.builds.builder import AbandonedError, Builds, Rehearsal
+from exdbsql.engine.ddl.reference_checks import _ReplacedParents
 from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.txn.large.early_checks import Proof
 from exdbsql.replication.large_rows import ROW_PIECES
@@ -24,8 +25,9 @@ from logged_ddl import execute_ddl
 from .test_staged_commit_seeds import StagingMachine
 
 TABLES = """CREATE TABLE p (id int PRIMARY KEY, a int CONSTRAINT u UNIQUE, b int);
-    CREATE TABLE c (id int PRIMARY KEY, a int CONSTRAINT k REFERENCES p ON DELETE CASCADE, b int)"""
-RESET = f"DROP TABLE c, p; {TABLES}; INSERT INTO p VALUES (1, 1, 1), (2, 2, 2); INSERT INTO c VALUES (1, 1, 2)"
+    CREATE TABLE c (id int PRIMARY KEY, a int CONSTRAINT k REFERENCES p ON DELETE CASCADE, b int);
+    CREATE TABLE d (id int PRIMARY KEY REFERENCES p DEFERRABLE)"""
+RESET = f"DROP TABLE c, d, p; {TABLES}; INSERT INTO p VALUES (1, 1, 1), (2, 2, 2); INSERT INTO c VALUES (1, 1, 2)"
 OTHER_UNIQUE = "ALTER TABLE p DROP CONSTRAINT u; ALTER TABLE p ADD CONSTRAINT u UNIQUE (b)"
 OTHER_REFERENCE = "ALTER TABLE c DROP CONSTRAINT k; ALTER TABLE c ADD CONSTRAINT k FOREIGN KEY (b) REFERENCES p"
 RIVALS = [
@@ -37,6 +39,8 @@ RIVALS = [
     ("ALTER TABLE p ADD m int; INSERT INTO c VALUES (2, 2, 2)", "DELETE FROM p WHERE id = 2"),
     ("ALTER TABLE c ADD m int; DELETE FROM p WHERE id = 1", "INSERT INTO c VALUES (3, 1, 1)"),
     ("CREATE INDEX ON c (a); DELETE FROM p WHERE id = 1", "INSERT INTO c VALUES (3, 1, 1)"),
+    ("ALTER TABLE p ADD m int; DELETE FROM p WHERE id = 2", "INSERT INTO d VALUES (2)"),
+    ("ALTER TABLE p ADD m int; ALTER TABLE d ADD m int; DELETE FROM p WHERE id = 2", "INSERT INTO d VALUES (2)"),
 ]
 """Each script of a pair succeeds alone, but together they break a constraint."""
 
@@ -86,8 +90,9 @@ class SteppingMachine(StagingMachine):
             for _ in range(Random(index).choice((5, 20, 100))):
                 running.switch()
             type(self).interrupted += not running.dead
-        for name in "pc":
+        for name in "pcd":
             self.engine.table(name).check()
+        assert {*self.engine.table("d").rows_at()} <= {*self.engine.table("p").rows_at()}
         return result
 
 
@@ -136,4 +141,14 @@ def test_early_checks_change_no_outcome_beside_ddl(count):
 def test_a_proof_that_ignores_ddl_is_found(monkeypatch, forgotten):
     begin = Proof.__init__
     monkeypatch.setattr(Proof, "__init__", lambda self, *given: begin(self, *given) or getattr(self, forgotten).clear())
+    assert first_failure(range(100), lambda replica: None, **options()) is not None
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(900)
+def test_a_proof_that_ignores_new_children_of_replaced_parents_is_found(monkeypatch):
+    check = _ReplacedParents.early_check
+    monkeypatch.setattr(
+        _ReplacedParents, "early_check", lambda *given: check(*given)._replace(tolerates=lambda *_: True)
+    )
     assert first_failure(range(100), lambda replica: None, **options()) is not None

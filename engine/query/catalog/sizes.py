@@ -88,6 +88,8 @@ def page_count(table: str, index: IndexDef | None, transaction: Any) -> int:
 
 def table_bytes(transaction: Any, table: str) -> int:
     """The size of a table's rows."""
+    if _stores(transaction, table) is None:
+        return 0
     store: StoredTable = transaction.table(table)
     if store.is_on_disk:
         return store.storage.stored_bytes()
@@ -97,6 +99,8 @@ def table_bytes(transaction: Any, table: str) -> int:
 
 def index_bytes(transaction: Any, table: str, index: str | None = None) -> int:
     """The size of one index of a table, or of all."""
+    if _stores(transaction, table) is None:
+        return 0
     store: StoredTable = transaction.table(table)
     if store.is_on_disk:
         indexes = filter(None, (store.primary, *store.indexes.values()))

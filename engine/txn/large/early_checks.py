@@ -50,6 +50,7 @@ class Known(NamedTuple):
         passed_at: the version against which its statements have checked all constraints, or -1.
         reserves: whether its node-local writes will wait for an outcome.
         reindexed: the committed tables that get an index from its DDL. That has been built up to `version`.
+        further: the checks that only its DDL needs, each with the writes that get its proof.
     """
 
     waivers: Waivers
@@ -59,6 +60,7 @@ class Known(NamedTuple):
     passed_at: int = -1
     reserves: bool = False
     reindexed: Container[StoredTable] = ()
+    further: Iterable[tuple[SpilledWrites, "Check"]] = ()
 
 
 def rules_of(table: StoredTable) -> object:
@@ -206,6 +208,8 @@ def check_ahead(
                 checks += _reservation_checks(links, store, written, known.waivers, reserved)
             for check in *checks, *_reference_checks(links, store, written, known.waivers, known.passed_at):
                 rehearsal.run(subject, len(writes), proofs.prove(writes, check))
+    for writes, check in known.further:
+        rehearsal.run("checking foreign keys", len(writes), proofs.prove(writes, check))
     return proofs.catch_up
 
 

@@ -321,7 +321,7 @@ def test_a_deferred_check_outlives_the_timing_of_its_constraint(sessions, change
     run(con, f"{DEFERRED} {validity}")
     run(con, f"BEGIN; {change}")
     other.execute("ALTER TABLE d ALTER CONSTRAINT k NOT DEFERRABLE")
-    with pytest.raises(exdbsql.ConflictError if validity and "TABLE" in change else exdbsql.IntegrityError):
+    with pytest.raises(exdbsql.ConflictError if validity and "CREATE TABLE" in change else exdbsql.IntegrityError):
         con.execute("COMMIT")
 
 
