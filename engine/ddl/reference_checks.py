@@ -2,6 +2,7 @@
 
 The table that replaces an altered one lacks the rows that the commit overwrites, so the check of a write set cannot tell
 which referenced values are lost. A scan of the children decides. `_ReplacedParents` shows when it would find nothing.
+It must never change an outcome, because nodes of earlier releases scan (R2).
 """
 
 from collections.abc import Callable, Iterator
@@ -171,15 +172,25 @@ def _replaced_parents(
     projection = None if change.mapping is None or change.has_new_keys else change.mapping.projection(old.definition)
     if projection is None or child is None or not key.is_valid or key not in child.definition.foreign_keys:
         return None
-    keeps_children = not any(
-        one.has_new_references or one.has_new_keys or (one.mapping and one.mapping.projection(child.definition) is None)
-        for one in resolved.tables
-        if one.table_id == child_id
+    of_child = next((one for one in resolved.tables if one.table_id == child_id), TableChange(child_id))
+    keeps_columns = not (of_child.has_new_references or of_child.has_new_keys) and any(
+        former.key == key
+        and former.parent is old
+        and former.child_positions == _copied_from(of_child, reference.child_positions)
+        and former.parent_positions == _copied_from(change, reference.parent_positions)
+        for former in database.links.outgoing.get(child, ())
     )
-    # The scan also rejects a value that is partly NULL.
+    # Under MATCH FULL, the scan also rejects a value that is partly NULL.
     is_plain = reference.cast is None and reference.tree is None and not (key.match_full and reference.width > 1)
-    uses_index = keeps_children and is_plain and (reference.children or reference.by_prefix)
+    uses_index = keeps_columns and is_plain and (reference.children or reference.by_prefix)
     return _ReplacedParents(reference, old, projection.convert, written.get(child_id, {}) if uses_index else None)
+
+
+def _copied_from(change: TableChange, positions: tuple[int, ...]) -> tuple[int | None, ...]:
+    """The former positions of some columns. Equal names prove nothing, because DDL can swap them."""
+    if change.mapping is None:
+        return positions
+    return tuple(one.position if one.is_plain else None for one in map(change.mapping.sources.__getitem__, positions))
 
 
 def early_reference_checks(

@@ -1,8 +1,8 @@
 """Executes LOCK TABLE. It takes no snapshot, so the next statement sees what the previous holder committed."""
 
 from exdbsql.commands.context import CommandSession
+from exdbsql.commands.planning.statement_cache import DefinitionsChanged
 from exdbsql.commands.syntax.control import LockTables, Modes
-from exdbsql.engine.mvcc.tables.catalog import DefinitionsChanged
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError

@@ -2,9 +2,8 @@
 
 from typing import Final
 
-from exdbsql.commands.planning.statement_cache import PlannedStatement
+from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.common.result import Parameters
-from exdbsql.engine.mvcc.tables.catalog import DefinitionsChanged
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types.value_size import room_behind

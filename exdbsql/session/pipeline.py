@@ -16,11 +16,10 @@ from time import perf_counter
 from typing import Any, Final
 
 from exdbsql.cluster.threads.callbacks import inside as in_callbacks
-from exdbsql.commands.planning.statement_cache import PlannedStatement
+from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.commands.result_rows import FilePages
 from exdbsql.common.cancellation import BUSY
 from exdbsql.common.result import Answer, Parameters
-from exdbsql.engine.mvcc.tables.catalog import DefinitionsChanged
 from exdbsql.engine.query.runtime.spilling.row_file import RowFile
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.transaction import Transaction

@@ -9,7 +9,7 @@ from typing import Final
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.declared_cursors import Declare
-from exdbsql.commands.planning.statement_cache import DdlText
+from exdbsql.commands.planning.statement_cache import DdlText, DefinitionsChanged
 from exdbsql.commands.prepared import Prepare
 from exdbsql.commands.syntax.control import (
     Begin,
@@ -26,7 +26,6 @@ from exdbsql.commands.syntax.control import (
 from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange, Quarantine
 from exdbsql.commands.utility import run_utility
 from exdbsql.common.result import Answer, Parameters, Shape
-from exdbsql.engine.mvcc.tables.catalog import DefinitionsChanged
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.values.date_style import DEFAULT

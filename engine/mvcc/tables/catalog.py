@@ -21,10 +21,6 @@ from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 _WHILE_REPLACED_S: Final = 0.0002
 
 
-class DefinitionsChanged(Exception):
-    """A statement has had no effect and must be planned again, because DDL was committed after it was planned."""
-
-
 class Catalog(Protocol):
     """Definitions and tables."""
 

@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import TypeVar
 
-from exdbsql.engine.mvcc.tables.catalog import Catalog, Definitions, DefinitionsChanged
+from exdbsql.engine.mvcc.tables.catalog import Catalog, Definitions
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.errors import Error
+from exdbsql.schema.errors import ConflictError, Error
 from exdbsql.schema.model.access import SUPERUSER, VIEW_OPTIONS, ObjectKey, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_references import keys_from_rows, keys_to_rows
@@ -105,13 +105,15 @@ class PlanDependencies:
 
     @contextmanager
     def planning_again(self) -> Iterator[None]:
-        """Plan the statement for these definitions. A fault after DDL on its tables becomes DefinitionsChanged."""
+        """Plan the statement for these definitions. A fault after DDL on its tables is a conflict."""
         try:
             yield
         except Exception as problem:
             if isinstance(problem, Error) or self._is_intact():
                 raise
-            raise DefinitionsChanged from problem
+            raise ConflictError(
+                "another transaction changed a table of the statement during its planning", hint="Run it again."
+            ) from problem
 
     def _is_intact(self) -> bool:
         return self._stores == list(map(_store_state, self.definitions.tables.values()))

@@ -20,12 +20,11 @@ from exdbsql.commands.copy.date_order import DateOrder
 from exdbsql.commands.copy.reading import RowReader, place, type_mismatch
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.copy.writing import RowWriter
-from exdbsql.commands.planning.statement_cache import PlannedStatement
+from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.mvcc.base.row_sizes import refuse_for_lack_of_memory, refuse_growth, rows_size_function
 from exdbsql.engine.mvcc.base.versions import Row
-from exdbsql.engine.mvcc.tables.catalog import DefinitionsChanged
 from exdbsql.engine.query.batches import Batch
 from exdbsql.engine.query.binder.changes.triggers import view_as_table
 from exdbsql.engine.query.binder.queries.view_rules import has_instead_of

@@ -72,6 +72,10 @@ _TYPED_PLANS: Final = 64
 """Typed plans that are kept for one text."""
 
 
+class DefinitionsChanged(Exception):
+    """A statement has had no effect and must be planned again, because DDL was committed after it was planned."""
+
+
 class PlannedStatement:
     """A planned statement with the attributes that execution needs.
 

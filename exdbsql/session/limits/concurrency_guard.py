@@ -11,10 +11,10 @@ from threading import get_ident
 from typing import Any
 
 from exdbsql.cluster.threads import callbacks
+from exdbsql.commands.planning.statement_cache import DefinitionsChanged
 from exdbsql.common.cancellation import BUSY, Cancellation, StatementCancelled, executing
 from exdbsql.common.forking import hint_after_fork
 from exdbsql.common.result import Answer
-from exdbsql.engine.mvcc.tables.catalog import DefinitionsChanged
 from exdbsql.engine.query.codegen.function import with_exact_numerics
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InterfaceError, InternalError, OperationalError

@@ -7,10 +7,9 @@ from typing import Any, Final
 
 from exdbsql.commands.cursor_keys import KeyedQuery, keyed_query
 from exdbsql.commands.planning.procedures import plan_do
-from exdbsql.commands.planning.statement_cache import PlannedStatement, StatementCache
+from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement, StatementCache
 from exdbsql.common.result import Shape
 from exdbsql.engine.mvcc.base.versions import Row
-from exdbsql.engine.mvcc.tables.catalog import DefinitionsChanged
 from exdbsql.engine.query.open_query import OpenQuery
 from exdbsql.engine.query.prepare import Bound
 from exdbsql.engine.query.prepared import record_shape

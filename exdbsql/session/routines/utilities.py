@@ -9,7 +9,7 @@ from exdbsql.commands.cluster_statements import AlterCluster
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.declared_cursors import Close, Declare, Fetch
 from exdbsql.commands.no_effect import NoEffect
-from exdbsql.commands.planning.statement_cache import DdlText
+from exdbsql.commands.planning.statement_cache import DdlText, DefinitionsChanged
 from exdbsql.commands.prepared import Deallocate, Prepare
 from exdbsql.commands.syntax.control import (
     Begin,
@@ -33,7 +33,6 @@ from exdbsql.commands.utility import run_utility
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.ddl.table_locks import is_concurrent
 from exdbsql.engine.mvcc.base.versions import Row
-from exdbsql.engine.mvcc.tables.catalog import DefinitionsChanged
 from exdbsql.engine.query.functions.output_forms import with_oids_of_names
 from exdbsql.engine.query.prepared import ResultColumn, record_shape
 from exdbsql.engine.txn.routine_host import Columns, Variable

@@ -30,10 +30,10 @@ from itertools import chain
 from typing import Any, Final
 from uuid import UUID
 
-from exdbsql.commands.planning.statement_cache import PlannedStatement
+from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.common.statement_arguments import sendable
 from exdbsql.engine.ddl.remote_ddl import follow_remote_ddl, must_follow
-from exdbsql.engine.mvcc.tables.catalog import DefinitionsChanged, definitions_in_force
+from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.deferral import Deferral
 from exdbsql.engine.txn.session_sequences import SessionValues

@@ -7,8 +7,7 @@ This module only undoes the statement. The pipeline plans it again, as after any
 from collections.abc import Callable
 from typing import Any
 
-from exdbsql.commands.planning.statement_cache import PlannedStatement
-from exdbsql.engine.mvcc.tables.catalog import DefinitionsChanged
+from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.engine.partitions.tree import Leaf
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ConflictError, IntegrityError

@@ -43,3 +43,19 @@ def test_a_new_child_of_a_removed_value_stops_the_commit(sessions, removal):
     with pytest.raises(exdbsql.IntegrityError, match="c_code_fkey"):
         first.commit()
     assert second.execute("SELECT max(code) FROM p").fetchall() == [(100,)]
+
+
+def test_swapped_names_do_not_change_the_outcome_of_the_scan():
+    """A node of an earlier release scans, and takes the old orphan for a new one."""
+    script = """CREATE TABLE p (id int PRIMARY KEY); INSERT INTO p VALUES (1), (2);
+        CREATE TABLE c (a int CONSTRAINT a REFERENCES p DEFERRABLE UNIQUE, b int CONSTRAINT b REFERENCES p DEFERRABLE UNIQUE);
+        SET session_replication_role = replica; INSERT INTO c VALUES (99, 2); RESET session_replication_role; COMMIT;
+        ALTER TABLE p ADD more int; DELETE FROM p WHERE id = 1"""
+    swaps = [
+        f"ALTER TABLE c RENAME {kind} {old} TO {new}" for kind in ("", "CONSTRAINT") for old, new in ("at", "ba", "tb")
+    ]
+    with exdbsql.connect() as con:
+        for sql in *script.split(";"), *swaps:
+            con.execute(sql)
+        with pytest.raises(exdbsql.IntegrityError):
+            con.commit()

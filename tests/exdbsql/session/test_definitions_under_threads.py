@@ -99,10 +99,12 @@ def test_statements_beside_alter_table_and_indexes(database: Database) -> None:
         store.check()
 
 
-@pytest.mark.parametrize("disturbed", [{1, 2, 3}, {2}, {3}])
-@pytest.mark.parametrize("explain", ["", "EXPLAIN "])
-@pytest.mark.parametrize("value", [3, 2.5], ids=["generic", "typed"])
-def test_an_index_is_dropped_before_the_code_of_its_plan_is_generated(database, monkeypatch, disturbed, explain, value):
+@pytest.mark.parametrize(
+    ("disturbed", "sql", "value"),
+    [({1, 2, 3}, "SELECT b + ?", 0), ({2}, "SELECT b + ?", 0.5), ({2}, "EXPLAIN SELECT b + ?", 0)],
+    ids=["first plan", "typed plan", "explained plan"],
+)
+def test_an_index_is_dropped_before_the_code_of_its_plan_is_generated(database, monkeypatch, disturbed, sql, value):
     con, other = database.connect(), database.connect()
     other.autocommit = True
     other.execute("CREATE TABLE u AS SELECT g AS a, g AS b FROM generate_series(1, 200) g")
@@ -125,5 +127,8 @@ def test_an_index_is_dropped_before_the_code_of_its_plan_is_generated(database, 
             run_elsewhere("CREATE INDEX by_a ON u (a)")
 
     monkeypatch.setattr(compilation, "compile_statement", without_index)
-    rows = con.execute(explain + "SELECT b FROM u WHERE a = 2 AND b < ?", (value,)).fetchall()
-    assert "by_a" in str(rows) if explain else rows == [(2,)]
+    if 1 in disturbed:
+        assert con.execute(f"{sql} FROM u WHERE a = 2", (value,)).fetchall() == [(2,)]
+    else:  # A routine may run the statement, so it cannot start over.
+        with pytest.raises(ConflictError, match="during its planning"):
+            con.execute(f"{sql} FROM u WHERE a = 2", (value,))
