@@ -44,6 +44,7 @@ if TYPE_CHECKING:
         paramstyle,
         threadsafety,
     )
+    from exdbsql.schema.dictionary import Dictionary
     from exdbsql.schema.errors import (
         BusyError,
         ClusterError,
@@ -69,7 +70,6 @@ if TYPE_CHECKING:
         SyncError,
         Warning,
     )
-    from exdbsql.schema.model.dictionary import Dictionary
     from exdbsql.server.shared_database import SharedDatabase
 
     DEBUG_OUTPUT = ModeMask.DEBUG_OUTPUT

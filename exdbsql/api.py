@@ -9,7 +9,7 @@ Transaction managers other than MVCC raise NotSupportedError.
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, Literal, get_args, overload
+from typing import Any, Final, Literal, cast, get_args, overload
 
 import platformdirs
 
@@ -38,6 +38,7 @@ from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
 from exdbsql.replication.storage_health import repairs_itself, storage_state
 from exdbsql.schema.ddl.files import canonical
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import (
     InterfaceError,
     InternalError,
@@ -46,7 +47,7 @@ from exdbsql.schema.errors import (
     OperationalError,
 )
 from exdbsql.schema.files.local_paths import refuse_url
-from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model import dictionary as model
 from exdbsql.schema.model.table import StorageOption, TableKind
 from exdbsql.server import name_lock
 from exdbsql.server.shared_database import SharedDatabase, Wanted, open_shared
@@ -122,7 +123,7 @@ def load_dictionary(schema: str | Path, persistent: bool = False, debug: bool = 
     dictionary = load_startup_schema(schema)
     if debug and canonical(dictionary).digest() != dictionary.digest():
         raise InternalError("the dictionary differs after it is printed as DDL and parsed again")
-    return dictionary
+    return cast("Dictionary", dictionary)
 
 
 @overload
@@ -251,7 +252,7 @@ def open_database(
 
 def open_in_memory(
     dbname: str,
-    dictionary: Dictionary,
+    dictionary: model.Dictionary,
     params: ClusterParams | None,
     state_dir: str | Path | None,
     limit: int | None,
@@ -285,7 +286,7 @@ def open_in_memory(
 
 def open_durable(
     dbname: str,
-    dictionary: Dictionary,
+    dictionary: model.Dictionary,
     params: ClusterParams | None,
     state_dir: str | Path | None,
     limit: int | None,
@@ -320,7 +321,7 @@ def open_durable(
         checks_tables = True  # the replay may have met the damage in a node-local table
 
 
-def _opened_with(schema: Dictionary, database: Database) -> Database:
+def _opened_with(schema: model.Dictionary, database: Database) -> Database:
     database.backups.schema = schema
     return database
 

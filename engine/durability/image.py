@@ -33,9 +33,9 @@ from exdbsql.engine.mvcc.places import open_saved, saved_rows
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import key_from_wire
+from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.errors import OperationalError, ProtocolError
-from exdbsql.schema.model.dictionary import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.types.codec import pack, unpack

@@ -22,6 +22,7 @@ from exdbsql.engine.durability.table_files import capture, close_disk, open_disk
 from exdbsql.engine.log.redo import Redo, read
 from exdbsql.engine.log.wal import WriteAheadLog
 from exdbsql.engine.placement.settings import StorageSettings
+from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.codec import pack, unpack
@@ -67,7 +68,7 @@ class Storage:
         settings: StorageSettings | None = None,
     ) -> None:
         """Take possession of the folder. Errors are those of :class:`~exdbsql.engine.log.wal.WriteAheadLog`."""
-        self.engine = Database(Dictionary(), memory_limit=memory_limit, debug=debug, settings=settings)
+        self.engine = Database(new_dictionary(), memory_limit=memory_limit, debug=debug, settings=settings)
         self.folder = folder.absolute()
         self._log = WriteAheadLog(folder)
         self.counters = self._log.counters
@@ -100,7 +101,7 @@ class Storage:
         storage = cls(folder, memory_limit, debug, settings)
         try:
             if storage._log.is_new:
-                storage._found(schema or Dictionary(), seed)
+                storage._found(schema or new_dictionary(), seed)
             else:
                 storage._restore(schema)
         except BaseException:

@@ -27,7 +27,8 @@ from exdbsql.engine.txn.certification import Remembered
 from exdbsql.engine.txn.claims import Claim
 from exdbsql.engine.txn.history_summary import HistorySummary
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.model.dictionary import Dictionary, dictionary_to_wire
+from exdbsql.schema.dictionary_wire import dictionary_to_wire
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.codec import pack
 from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches, suits_columns

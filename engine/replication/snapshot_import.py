@@ -21,8 +21,9 @@ from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.disk_faults import halting
 from exdbsql.engine.txn.history_summary import HistorySummary
 from exdbsql.engine.txn.sequence_ledger import Ledger, ledger_from_wire
+from exdbsql.schema.dictionary_wire import dictionary_from_wire
 from exdbsql.schema.errors import ProtocolError
-from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.system_tables import SYSTEM_TABLES
 from exdbsql.schema.types.codec import pack, unpack, unpack_tuples
 from exdbsql.schema.types.column_decoding import unpack_chunk

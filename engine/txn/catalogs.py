@@ -12,6 +12,7 @@ from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, Reference
 from exdbsql.engine.txn.sequences import SequenceValues
 from exdbsql.schema.changes.temporary_objects import merged_dictionary
 from exdbsql.schema.changes.temporary_views import PermanentDefinitions, with_followed_views
+from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
@@ -21,7 +22,7 @@ K = TypeVar("K")
 V = TypeVar("V")
 
 _FIRST_ID: Final = -(2**62)
-NO_DEFINITIONS: Final = Dictionary(next_table_id=_FIRST_ID)
+NO_DEFINITIONS: Final = new_dictionary(next_table_id=_FIRST_ID)
 
 
 @lazy_dataclass(frozen=True, eq=False)

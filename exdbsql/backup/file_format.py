@@ -15,8 +15,9 @@ import msgpack
 
 from exdbsql.backup.information import BackupInfo, Progress
 from exdbsql.engine.log.wal import io_error
+from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import NotSupportedError, OperationalError
-from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.types.codec import pack, unpack
 

@@ -24,9 +24,9 @@ from exdbsql.engine.durability.image import load
 from exdbsql.engine.log.wal import refuse_unfinished_restore
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.schema import sqlstate
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.files.disk_sync import sync_folder
-from exdbsql.schema.model.dictionary import Dictionary
 
 BACKUP: Final = "backup"
 _SETTINGS: Final = "restore.json"

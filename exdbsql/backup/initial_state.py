@@ -25,7 +25,8 @@ from exdbsql.replication.commit_ids import CommitRegistry
 from exdbsql.replication.early_data import Parts
 from exdbsql.replication.node_local_writes import LocalWriteTokens
 from exdbsql.replication.ranges.sizes import ranged_sequences
-from exdbsql.schema.model.dictionary import Dictionary, dictionary_to_wire
+from exdbsql.schema.dictionary_wire import dictionary_to_wire
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.codec import pack
 
 _INDEX: Final = 1

@@ -25,8 +25,8 @@ from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.constraints import key_text
 from exdbsql.engine.txn.foreign_key_checks import Written, validate_rows
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError, Error, OperationalError
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.table import Column, Table

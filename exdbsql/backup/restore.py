@@ -16,6 +16,7 @@ from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.engine.log.wal import FORMAT, NODE_FORMAT, RESTORING, WriteAheadLog, refuse_unfinished_restore
 from exdbsql.schema.ddl.files import canonical
+from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.errors import InvalidParameterError, OperationalError
 from exdbsql.schema.files.disk_sync import make_folder, sync_folder
 from exdbsql.schema.model.dictionary import Dictionary
@@ -148,7 +149,7 @@ def _write(backup: BackupFile, destination: Destination, token: str, node: int) 
     elif params is None:
         _write_checkpoint(folder, FORMAT, standalone_checkpoint(backup, node, destination.schema))
     else:
-        schema = canonical(destination.schema or Dictionary())
+        schema = canonical(destination.schema or new_dictionary())
         _write_checkpoint(folder, NODE_FORMAT, node_checkpoint(backup, params, schema, cluster_id))
 
 

@@ -26,6 +26,7 @@ from exdbsql.engine.durability.table_files import close_disk
 from exdbsql.engine.log.redo import read
 from exdbsql.engine.log.wal import NODE_FORMAT, LogReader
 from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import DISK_FULL, IO_ERROR, UNDEFINED_FILE
@@ -118,7 +119,7 @@ def _opened(folder: Path, cursor: _Cursor) -> Iterator[tuple[Engine, str, Operat
     """Recover a directory. Yield the engine, its start-up schema and the error that has ended the replay."""
     reader, storage, schema, error = LogReader(folder), None, "", None
     if reader.format_version == NODE_FORMAT:
-        storage = NodeStorage(folder, node_id_of(reader), Dictionary(), reader=reader, settings=SMALL)
+        storage = NodeStorage(folder, node_id_of(reader), new_dictionary(), reader=reader, settings=SMALL)
     engine = MendedEngine() if storage is None else storage.engine
     try:
         try:

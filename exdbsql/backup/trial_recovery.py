@@ -13,8 +13,8 @@ from exdbsql.engine.log.wal import LogReader
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.types.codec import unpack
 

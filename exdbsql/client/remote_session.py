@@ -194,7 +194,7 @@ class RemoteSession:
 
     def dictionary(self) -> "Dictionary":
         """The database's dictionary as it is now."""
-        from exdbsql.schema.model.dictionary import dictionary_from_wire  # loads the SQL parser
+        from exdbsql.schema.dictionary_wire import dictionary_from_wire  # loads the SQL parser
 
         return dictionary_from_wire(self._ask("dictionary"))
 

@@ -11,7 +11,7 @@ from contextlib import closing
 from contextvars import copy_context
 from functools import partial
 from time import monotonic
-from typing import TYPE_CHECKING, Final, Self
+from typing import TYPE_CHECKING, Final, Self, cast
 
 from exdbsql.backup.source import BackupSource
 from exdbsql.cluster.features import LEVEL_3_DDL
@@ -31,9 +31,9 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.replication.rehearsals import rehearse_commit
 from exdbsql.replication.system_keeper import SystemKeeper
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import CommitOutcomeUnknownError, IntegrityError, InterfaceError, NoQuorumError
 from exdbsql.schema.model.access import SUPERUSER
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import SearchPath
 from exdbsql.schema.threads.locks import new_reentrant_lock
 from exdbsql.session.databases import CLOSE_WAIT_S
@@ -109,7 +109,7 @@ class Database:
     @property
     def dictionary(self) -> Dictionary:
         """The current dictionary."""
-        return self.engine.dictionary
+        return cast("Dictionary", self.engine.dictionary)
 
     @property
     def node_id(self) -> int | None:

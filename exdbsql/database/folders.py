@@ -14,9 +14,9 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.log.wal import is_free
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import InterfaceError, OperationalError
 from exdbsql.schema.files.local_paths import local_path
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.threads.locks import new_reentrant_lock
 
 TARGETS: Final = "connect() opens a database in memory, connect('path/to/folder') a durable one, connect('exdb://host:port/') a node over the network"

@@ -10,7 +10,7 @@ import re
 from contextlib import suppress
 from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, Self
 
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.definitions.roles import STARTUP_DATABASE, hiding_passwords
@@ -25,10 +25,12 @@ from exdbsql.engine.disk.binding import require_rocksdb
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.query.bound.literals import may_have_styled_dates, with_iso_dates
 from exdbsql.engine.txn.sequences import restarted_by
+from exdbsql.schema import dictionary as public
 from exdbsql.schema import sqlstate
 from exdbsql.schema.credentials.passwords import redact
 from exdbsql.schema.ddl.files import definitions_in, schema_text
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
+from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.statements import StatementText, first_keywords, split_statements
 from exdbsql.schema.model.access import INITIAL_ACCESS
@@ -49,12 +51,12 @@ _COPY_LINE: Final = re.compile(r", line (\d+)")
 
 
 @dataclass(frozen=True, slots=True)
-class SeededDictionary(Dictionary):
+class SeededDictionary(public.Dictionary):
     """The dictionary of a start-up schema that inserts rows or sets sequences."""
 
     seed: Seed | None = field(default=None, compare=False, repr=False)
 
-    def changed(self, **parts: Any) -> Dictionary:
+    def changed(self, **parts: Any) -> Self:
         """Always refused, because the rows would no longer match the definitions."""
         raise NotSupportedError("a dictionary with seed rows cannot be changed", hint="Add the DDL to the schema file.")
 
@@ -63,7 +65,7 @@ def split_seed(dictionary: Dictionary) -> tuple[Dictionary, Seed | None]:
     """The definitions alone, and the seed data if there is any."""
     seed = None
     if isinstance(dictionary, SeededDictionary):
-        seed, dictionary = dictionary.seed, Dictionary(**_definitions(dictionary))
+        seed, dictionary = dictionary.seed, new_dictionary(**_definitions(dictionary))
     if dictionary.access != INITIAL_ACCESS:
         seed = replace(seed or Seed({}, {}), access=dictionary.access)
     return dictionary, seed
@@ -90,7 +92,7 @@ def _load(text: str, source: str | Path, overrides: Overrides | None) -> Diction
             require_rocksdb("storage = disk")
         seed = _restarted_sequences(text)
     else:
-        with Database(STARTUP_DATABASE, Engine(Dictionary())) as database:
+        with Database(STARTUP_DATABASE, Engine(new_dictionary())) as database:
             _Script(database.open_session(), text, overrides).run()
             seed, dictionary = Seed.of(database.engine), _as_at_level_1(database.dictionary)
     return dictionary if seed is None else SeededDictionary(**_definitions(dictionary), seed=seed)
@@ -104,7 +106,7 @@ def _as_at_level_1(dictionary: Dictionary) -> Dictionary:
             indexes = indexes.set(name, index.as_btree())
     if indexes is not dictionary.indexes:
         with suppress(Error), overriding(STARTUP_RULES):
-            check_expressions(Dictionary(), Dictionary().with_all(parse_ddl(dictionary.to_sql())))
+            check_expressions(new_dictionary(), new_dictionary().with_all(parse_ddl(dictionary.to_sql())))
             return replace(dictionary, indexes=indexes)
     return dictionary
 
@@ -125,7 +127,7 @@ def _has_styled_dates(ddl: str) -> bool:
     """Whether a session would rewrite a date constant to ISO 8601, or report an error in a script that may have one."""
     if not may_have_styled_dates(ddl):
         return False
-    dictionary = Dictionary()
+    dictionary = new_dictionary()
     try:
         for text, _ in split_statements(ddl):
             if with_iso_dates(text, dictionary) != text:
@@ -140,7 +142,7 @@ def _restarted_sequences(ddl: str) -> Seed | None:
     """The effect of RESTART clauses, which is not part of a dictionary."""
     if "restart" not in ddl.lower():
         return None
-    dictionary = Dictionary()
+    dictionary = new_dictionary()
     upcoming: dict[int, int] = {}
     for statement in parse_ddl(ddl):
         for step, made in single_steps(dictionary, statement):

@@ -18,10 +18,11 @@ from exdbsql.cluster.transport.discover import ask_who_is_there
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.node_local_rows import match_tables
 from exdbsql.replication.replicator import Replication
+from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import ClusterError, Error, NotSupportedError
 from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.model.access import INITIAL_ACCESS
-from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.sqlstate import CANNOT_CONNECT, OBJECT_NOT_IN_PREREQUISITE_STATE
 from exdbsql.schema.types.codec import pack, unpack

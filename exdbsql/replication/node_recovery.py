@@ -34,8 +34,9 @@ from exdbsql.replication.node_records import (
     read_save,
 )
 from exdbsql.replication.record_queue import RecordQueue
+from exdbsql.schema.dictionary_wire import dictionary_from_wire
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
 from exdbsql.schema.types.codec import unpack

@@ -50,10 +50,12 @@ from exdbsql.replication.node_records import (
     save_record,
 )
 from exdbsql.replication.node_recovery import Joined, NodeRecovery
+from exdbsql.schema.dictionary import new_dictionary
+from exdbsql.schema.dictionary_wire import dictionary_to_wire
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.files.shortages import SHORTAGES
 from exdbsql.schema.model.conflict_policy import NEWEST_WINS
-from exdbsql.schema.model.dictionary import Dictionary, dictionary_to_wire
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import IO_ERROR, OBJECT_NOT_IN_PREREQUISITE_STATE
 from exdbsql.schema.types.codec import pack
 
@@ -114,7 +116,7 @@ class NodeStorage:
         self._node_id = node_id
         self._log = reader or WriteAheadLog(folder, NODE_FORMAT)
         self.counters = self._log.counters
-        self.engine = Engine(Dictionary(), memory_limit=memory_limit, debug=debug, settings=settings)
+        self.engine = Engine(new_dictionary(), memory_limit=memory_limit, debug=debug, settings=settings)
         self._checkpoints = Checkpoints(self._log, self.engine, self._content_if_alone, self._saves_disk)
         self._saved_tables: frozenset[int] | None = None
         recovery = self._recovery = NodeRecovery(

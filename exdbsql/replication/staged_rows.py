@@ -33,8 +33,9 @@ from exdbsql.engine.txn.write_set import Staged, TableWrites, WriteSet
 from exdbsql.replication.large_rows import Joiner
 from exdbsql.replication.peer_builds import POLL_S
 from exdbsql.replication.stages import Stage, discarded_conflict
+from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import ProtocolError
-from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.threads.steps import Steps

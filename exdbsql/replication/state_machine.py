@@ -59,6 +59,7 @@ from exdbsql.replication.ranges.grants import SEQUENCE_RANGES
 from exdbsql.replication.staged_rows import IncomingRows, OutgoingRows, add_staged_rows
 from exdbsql.replication.stages import DISCARD, JOIN, PART, STAGING, Stage, Stages, discarded_conflict
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.difference import Sides
@@ -516,4 +517,4 @@ def closing_command(name: commit_ids.BoundCommitId, over: Iterable[commit_ids.Is
 
 
 def _dictionary_of(text: str) -> Dictionary:
-    return Dictionary().with_all(parse_ddl(text))
+    return new_dictionary().with_all(parse_ddl(text))

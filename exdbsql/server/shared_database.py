@@ -19,7 +19,7 @@ import secrets
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Final, Self
+from typing import Any, Final, Self, cast
 from weakref import WeakSet
 
 from exdbsql.client.hosts import Hosts
@@ -32,8 +32,8 @@ from exdbsql.database.database import Database
 from exdbsql.dbapi.async_connection import AsyncConnection
 from exdbsql.dbapi.connection import Connection
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error, InterfaceError, InvalidParameterError, OperationalError, ProtocolError
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.difference import Sides
 from exdbsql.server.name_lock import NameLock, holder_of
 from exdbsql.server.service import SqlService
@@ -141,7 +141,7 @@ class SharedDatabase:
             return self._service.database.dictionary
         session = self._attached_session()
         try:
-            return session.dictionary()
+            return cast("Dictionary", session.dictionary())
         finally:
             session.close()
 

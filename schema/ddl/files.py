@@ -9,6 +9,7 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.parser import located_ddl, parse_ddl
+from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.errors import Error, NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, decode_file, python_encoding
 from exdbsql.schema.model.ddl_statements import CreateRoutine, CreateSequence, CreateTable, CreateView, DdlStatement
@@ -28,7 +29,7 @@ def canonical(dictionary: Dictionary) -> Dictionary:
     Nodes that found a cluster compare their dictionaries by that text alone, so their schema files may have the same
     statements in another order. IDs must not depend on that order (R2, deterministic certification).
     """
-    return Dictionary().with_all(parse_ddl(dictionary.to_sql()))
+    return new_dictionary().with_all(parse_ddl(dictionary.to_sql()))
 
 
 @contextmanager
@@ -95,7 +96,7 @@ def _is_temporary(stmt: DdlStatement) -> bool:
 
 
 def _load_text(text: str) -> Dictionary:
-    dictionary = Dictionary()
+    dictionary = new_dictionary()
     for stmt, offset in located_ddl(text):
         try:
             if _is_temporary(stmt):

@@ -7,35 +7,35 @@ IDs are never reused: a table that is dropped and created again has a new ID.
 Versions share the storage of their unchanged entries, and two lookups find entries by what they depend on. A change
 therefore costs in proportion to the objects that it touches, provided that it iterates over no part.
 
-The public members `with_ddl`, `all_types` and `to_sql` delegate to modules that import this one, so they import those
-when they are called. Write any further operation on a dictionary as a function in its own module.
+DDL is recursive: DROP SCHEMA drops tables, for example. So the code that applies, resolves and prints definitions
+depends on this abstract class, and :mod:`exdbsql.schema.dictionary` completes it with that code. Write any further
+operation on a dictionary as a function in its own module.
 """
 
 import hashlib
+from abc import ABC, abstractmethod
 from collections.abc import Container, Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Any, Final, Self
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import ProgrammingError, ProtocolError
+from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, without_prefixes
-from exdbsql.schema.model.access import INITIAL_ACCESS, Access, access_from_wire, access_to_wire
+from exdbsql.schema.model.access import INITIAL_ACCESS, Access
 from exdbsql.schema.model.ddl_statements import (
     DdlStatement,
 )
 from exdbsql.schema.model.dependencies import structural_terms, textual_terms
 from exdbsql.schema.model.difference import SIDES, Definitions, Sides, differences
-from exdbsql.schema.model.entry_wire import part_from_wire, part_to_wire
 from exdbsql.schema.model.extensions import Extension
-from exdbsql.schema.model.layouts import NO_LAYOUTS, Layouts, layouts_from_wire, layouts_to_wire
+from exdbsql.schema.model.layouts import NO_LAYOUTS, Layouts
 from exdbsql.schema.model.lookups import Lookup, Term
 from exdbsql.schema.model.oids import Oids, SeedKey
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS, described_entry
 from exdbsql.schema.model.parts import Entry, changed_entries, changed_optional_entries, parts_of
 from exdbsql.schema.model.policies import RowSecurity
-from exdbsql.schema.model.routine_wire import definitions_to_wire, routines_from_wire, triggers_from_wire
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.schema_objects import Collation, ExtendedStatistics
 from exdbsql.schema.model.table import (
@@ -47,33 +47,18 @@ from exdbsql.schema.model.table import (
     View,
 )
 from exdbsql.schema.model.triggers import Trigger
-from exdbsql.schema.model.wire import (
-    index_for_released_clients,
-    index_from_wire,
-    index_to_wire,
-    is_text_for_released_clients,
-    sequence_from_wire,
-    sequence_to_wire,
-    table_for_released_clients,
-    table_from_wire,
-    table_to_wire,
-    type_from_wire,
-    type_to_wire,
-    view_from_wire,
-    view_to_wire,
-)
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.persistent_map import EMPTY_MAP, PersistentMap, persistent
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.versioning.overrides import active_overrides
 
 _MAPS: Final = ("tables", "indexes", "types", "sequences", "views", "comments", "databases")
-_CODE: Final = ("routines", "triggers")
+CODE_PARTS: Final = ("routines", "triggers")
 
 
 @dataclass(frozen=True, slots=True)
-class Dictionary:
-    """Definitions by stored name (:mod:`exdbsql.schema.lexer.stored_names`). ``Dictionary()`` is empty.
+class Dictionary(ABC):
+    """Definitions by stored name (:mod:`exdbsql.schema.lexer.stored_names`).
 
     Attributes:
         tables: by name.
@@ -136,7 +121,7 @@ class Dictionary:
     _preview: "tuple[DdlStatement, Dictionary] | None" = field(default=None, init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:
-        for part in (*_MAPS, *_CODE, "extensions", *OPTIONAL_PARTS):
+        for part in (*_MAPS, *CODE_PARTS, "extensions", *OPTIONAL_PARTS):
             if type(entries := getattr(self, part)) is not PersistentMap:
                 object.__setattr__(self, part, persistent(entries))
 
@@ -174,18 +159,12 @@ class Dictionary:
         lookups = self.structure, self.references
         return {entry for lookup in lookups for term in terms for entry in lookup.entries.get(term, ())}
 
-    def with_ddl(self, stmt: DdlStatement) -> "Dictionary":
+    @abstractmethod
+    def with_ddl(self, stmt: DdlStatement) -> Self:
         """The dictionary after `stmt`; `self` itself where IF [NOT] EXISTS makes the statement do nothing.
 
         Raises ProgrammingError: 42P07, 42P01, 42704, 42701, 42703, 42710, 42P16, 54011, 2BP01.
         """
-        from exdbsql.schema.changes.apply import apply_ddl
-
-        preview = self._preview
-        if preview is not None and preview[0] is stmt and active_overrides() is None:
-            object.__setattr__(self, "_preview", None)  # Otherwise each dictionary would keep all later ones in memory.
-            return preview[1]
-        return apply_ddl(self.indexed(), stmt).indexed()
 
     def preview(self, stmt: DdlStatement) -> "Dictionary":
         """Like `with_ddl`, for a statement that is about to run. Its `with_ddl` then reuses the result."""
@@ -194,7 +173,7 @@ class Dictionary:
             object.__setattr__(self, "_preview", (stmt, made))
         return made
 
-    def with_all(self, statements: Iterable[DdlStatement]) -> "Dictionary":
+    def with_all(self, statements: Iterable[DdlStatement]) -> Self:
         """The dictionary after all `statements`. If one fails, none takes effect."""
         made = self
         for stmt in statements:
@@ -202,11 +181,9 @@ class Dictionary:
         return made
 
     @property
+    @abstractmethod
     def all_types(self) -> Mapping[str, SqlType]:
         """The types and the row types, for parsing text that has stored names."""
-        from exdbsql.schema.model.search_path import STORED_PATH, Names
-
-        return Names(self, STORED_PATH).types
 
     @property
     def oid_of(self) -> Oids:
@@ -279,11 +256,9 @@ class Dictionary:
             found.setdefault(index.table, []).append(index)
         return found
 
+    @abstractmethod
     def to_sql(self) -> str:
         """Canonical DDL that recreates the definitions, in dependency order."""
-        from exdbsql.schema.model.script import dictionary_sql
-
-        return "\n\n".join(dictionary_sql(self))
 
     def digest(self) -> str:
         """The hexadecimal SHA-256 of the canonical DDL. It does not depend on IDs or the version."""
@@ -350,7 +325,7 @@ class Dictionary:
         }
         return key.name in holders[key.kind]
 
-    def changed(self, **parts: Any) -> "Dictionary":
+    def changed(self, **parts: Any) -> Self:
         """A copy with `parts` replaced and the next version. Comments on dropped objects are removed."""
         made = replace(self, version=self.version + 1, **parts)
         if not made.comments:
@@ -371,106 +346,6 @@ def _affected_comments(before: Dictionary, after: Dictionary) -> Iterator[Commen
             yield from (CommentKey("INDEX", unique.name) for unique in (old.unique_keys if part == "tables" else ()))
             if part == "indexes" and (comment := CommentKey("CONSTRAINT", old.table, key)) in before.comments:
                 yield comment
-
-
-def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> dict[str, Any]:
-    """The dictionary, ids and version included, as lists and dicts that the codec packs.
-
-    `for_client` omits roles and privileges, which include password verifiers.
-    """
-    has_access = not for_client and dictionary.access != INITIAL_ACCESS
-    databases = {name: {} if for_client else dict(values) for name, values in sorted(dictionary.databases.items())}
-    terms = {} if for_client else dictionary.references.terms
-    references = [[*entry, list(map(list, named))] for entry, named in sorted(terms.items())]
-    code = {part: sorted(getattr(dictionary, part).items()) for part in _CODE}
-    extensions = sorted(map(list, dictionary.extensions.values()))
-    # Released clients cannot read this field in a table.
-    unenforced = {
-        name: replace(t, enforces_references=True) for name, t in dictionary.tables.items() if not t.enforces_references
-    }
-    indexes = [index for _, index in sorted(dictionary.indexes.items())]
-    if for_client:
-        indexes = [index.with_padding(is_ignored=False) for index in indexes]
-    # Nor can they read the method of an index or an EXCLUDE constraint.
-    simple = list(map(index_for_released_clients, indexes)) if for_client else indexes
-    # Nor can they read the types that they get as text.
-    types = [made for _, made in sorted(dictionary.types.items())]
-    tables = [table for _, table in sorted(dictionary.tables.updated(unenforced).items())]
-    known = [made for made in types if not (for_client and is_text_for_released_clients(made))]
-    shown = list(map(table_for_released_clients, tables)) if for_client else tables
-    column_ids = [] if for_client else [[one, dict(ids)] for one, ids in sorted(dictionary.shared_column_ids.items())]
-    packed = {
-        **({"declared_types": list(map(type_to_wire, types))} if known != types else {}),
-        **({"declared_tables": list(map(table_to_wire, tables))} if shown != tables else {}),
-        **({"declared_indexes": list(map(index_to_wire, indexes))} if simple != indexes else {}),
-        **({"unenforced": sorted(unenforced)} if unenforced else {}),
-        **{part: [definitions_to_wire(group) for _, group in groups] for part, groups in code.items() if groups},
-        **({"extensions": extensions} if extensions else {}),
-        **{part: part_to_wire(part, entries) for part in OPTIONAL_PARTS if (entries := getattr(dictionary, part))},
-        **({"references": references} if references else {}),
-        **({"schemas": sorted(dictionary.schemas)} if dictionary.schemas != {PUBLIC_SCHEMA} else {}),
-        **({"databases": databases} if databases != {"": {}} else {}),
-        **({"access": access_to_wire(dictionary.access)} if has_access else {}),
-        **({} if for_client or dictionary.layouts.since is None else {"layouts": layouts_to_wire(dictionary.layouts)}),
-        **({"column_ids": column_ids} if column_ids else {}),
-        "version": dictionary.version,
-        "next_table_id": dictionary.next_table_id,
-        "types": list(map(type_to_wire, known)),
-        "tables": list(map(table_to_wire, shown)),
-        "indexes": list(map(index_to_wire, simple)),
-        "sequences": [sequence_to_wire(made) for _, made in sorted(dictionary.sequences.items())],
-        "views": [view_to_wire(view) for _, view in sorted(dictionary.views.items())],
-        "comments": sorted([key.kind, key.name, key.part, text] for key, text in dictionary.comments.items()),
-    }
-    # A server that lacks an optional part must fail to read it. Otherwise it would serve tables without their policies.
-    is_extended = any(part.is_definition and name in packed for name, part in OPTIONAL_PARTS.items())
-    return {"extended": packed} if is_extended and not for_client else packed
-
-
-def dictionary_from_wire(packed: Any) -> Dictionary:
-    """The dictionary that `dictionary_to_wire` gave; ProtocolError where `packed` is none."""
-    try:
-        packed = packed.get("extended", packed)
-        packed = {**packed, **packed.get("newer", {})}
-        types = {one.name: one for one in map(type_from_wire, packed.get("declared_types", packed["types"]))}
-        tables = [table_from_wire(table, types) for table in packed.get("declared_tables", packed["tables"])]
-        unenforced = set(packed.get("unenforced", ()))
-        tables = [replace(one, enforces_references=False) if one.name in unenforced else one for one in tables]
-        indexes = [index_from_wire(index) for index in packed.get("declared_indexes", packed["indexes"])]
-        sequences = [sequence_from_wire(one) for one in packed["sequences"]]
-        views = [view_from_wire(view) for view in packed["views"]]
-        routines = map(routines_from_wire, packed.get("routines", ()))
-        triggers = map(triggers_from_wire, packed.get("triggers", ()))
-        optional: dict[str, Any] = {part: part_from_wire(part, packed.get(part, ())) for part in OPTIONAL_PARTS}
-        made = Dictionary(
-            **optional,
-            extensions=PersistentMap({one.name: one for one in map(Extension._make, packed.get("extensions", ()))}),
-            routines=PersistentMap({group[0].name: group for group in routines}),
-            triggers=PersistentMap({group[0].relation: group for group in triggers}),
-            tables=PersistentMap({table.name: table for table in tables}),
-            indexes=PersistentMap({index.name: index for index in indexes}),
-            layouts=layouts_from_wire(packed["layouts"]) if "layouts" in packed else NO_LAYOUTS,
-            shared_column_ids=PersistentMap({int(one): dict(ids) for one, ids in packed.get("column_ids", ())}),
-            version=int(packed["version"]),
-            next_table_id=int(packed["next_table_id"]),
-            types=PersistentMap(types),
-            sequences=PersistentMap({one.name: one for one in sequences}),
-            views=PersistentMap({view.name: view for view in views}),
-            comments=PersistentMap({CommentKey(*map(str, key)): str(text) for *key, text in packed["comments"]}),
-            access=access_from_wire(packed["access"]) if "access" in packed else INITIAL_ACCESS,
-            schemas=frozenset(map(str, packed.get("schemas", (PUBLIC_SCHEMA,)))),
-            databases=PersistentMap((name, dict(of)) for name, of in dict(packed.get("databases", {"": {}})).items()),
-        )
-        return _with_references(made, packed["references"]) if "references" in packed else made
-    except (AttributeError, LookupError, TypeError, ValueError, ProgrammingError) as problem:
-        raise ProtocolError(f"malformed dictionary data: {problem}") from problem
-
-
-def _with_references(dictionary: Dictionary, packed: Any) -> Dictionary:
-    """The dictionary with its stored references, so that no node has to parse its definitions to apply a delta."""
-    parts = ("types", "tables", "indexes", "views", *_CODE, *OPTIONAL_PARTS)
-    references: dict[Entry, tuple[Term, ...]] = {(part, key): () for part in parts for key in getattr(dictionary, part)}
-    return dictionary.indexed(references | {(part, key): tuple(map(tuple, terms)) for part, key, terms in packed})
 
 
 class RelationNames(AbstractSet[str]):

@@ -42,7 +42,7 @@ class DumpScript:
         own: dict[str, Any] = {
             part: self._own(getattr(dictionary, part)) for part in (*parts, "collations", "statistics")
         }
-        self._dictionary = Dictionary(**own, schemas=frozenset(), databases=PersistentMap())
+        self._dictionary = type(dictionary)(**own, schemas=frozenset(), databases=PersistentMap())
         stored = {name: _loadable(table) for name, table in own["tables"].items() if table.query is None}
         self.tables, _ = tables_in_order(stored)
 

@@ -1,7 +1,7 @@
 """Converts definitions to and from lists that the codec can serialize.
 
 A type is encoded as its DDL text, or as its structure if it has fields. A malformed list raises KeyError, TypeError, ValueError or ProgrammingError.
-:func:`exdbsql.schema.model.dictionary.dictionary_from_wire` converts these to ProtocolError.
+:func:`exdbsql.schema.dictionary_wire.dictionary_from_wire` converts these to ProtocolError.
 """
 
 from collections.abc import Mapping

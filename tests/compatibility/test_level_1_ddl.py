@@ -13,7 +13,7 @@ from exdbsql.database.database import Database as SessionDatabase
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.types import codec
 from exdbsql.schema.types.sql_types import TEXT
 from logged_ddl import replay_text

@@ -8,7 +8,7 @@ import released
 import exdbsql
 from exdbsql.engine.compat.level_2.clients import dictionary_for_client
 from exdbsql.engine.compat.level_2.gate import newer_forms
-from exdbsql.schema.model.dictionary import dictionary_from_wire
+from exdbsql.schema.dictionary_wire import dictionary_from_wire
 
 SCHEMA = [
     *("CREATE TABLE t (id int PRIMARY KEY, j jsonb)", "CREATE VIEW v AS SELECT id FROM t", "CREATE DOMAIN qty AS int"),

@@ -1,8 +1,8 @@
 """DDL that was logged as text needs the privileges that it needed then."""
 
 from exdbsql.engine.database import Database
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.dictionary import Dictionary
 from logged_ddl import replay_text
 
 

@@ -7,8 +7,8 @@ import released
 
 import exdbsql
 from exdbsql.engine.database import Database
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.extensions.manifests import manifests
-from exdbsql.schema.model.dictionary import Dictionary
 from logged_ddl import replay_text
 
 SCHEMA = """

@@ -4,8 +4,8 @@ import pytest
 
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.model.dictionary import Dictionary
 
 
 def test_tables_made_in_a_transaction_count() -> None:

@@ -11,7 +11,7 @@ import pytest
 
 import exdbsql
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.dictionary import Dictionary
 
 SCHEMA = Path(__file__).parent / "dumps" / "shop.sql"
 RELATIONS = "SELECT table_name FROM information_schema.tables WHERE table_schema = 'public'"

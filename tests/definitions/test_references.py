@@ -6,8 +6,8 @@ from exchange_steps import changes_unknown_to, finish, prepare
 from exdbsql.engine.database import Database
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError, IntegrityError
-from exdbsql.schema.model.dictionary import Dictionary
 from tests.row_writes import writing
 
 SCHEMA = """

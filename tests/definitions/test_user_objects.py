@@ -8,7 +8,8 @@ import exdbsql
 from exdbsql.engine.compat.level_2.gate import newer_forms
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
+from exdbsql.schema.dictionary import Dictionary
+from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 
 OBJECTS = {
     "COLLATION ci": "(provider = icu, locale = 'und-u-ks-level2', deterministic = false)",

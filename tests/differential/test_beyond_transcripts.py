@@ -7,7 +7,7 @@ import pytest
 import exdbsql
 from exdbsql.engine.compat.level_2.gate import newer_forms
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.dictionary import Dictionary
 
 
 @pytest.fixture

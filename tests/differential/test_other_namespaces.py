@@ -13,8 +13,8 @@ import exdbsql
 import postgres_answers
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.lexer.statements import split_statements
-from exdbsql.schema.model.dictionary import Dictionary
 
 HERE = Path(__file__).parent
 FILES = [

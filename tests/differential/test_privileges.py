@@ -13,8 +13,8 @@ import pytest
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.dictionary import Dictionary
 
 SCRIPTS = [
     Path(__file__).with_name(name)

@@ -8,8 +8,8 @@ from mutations import mutated, scripts
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error, InternalError
-from exdbsql.schema.model.dictionary import Dictionary
 
 MOST = 30
 """Statements of one script that are played."""

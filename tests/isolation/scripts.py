@@ -29,8 +29,8 @@ from typing import Any
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.dictionary import Dictionary
 
 Connect = Callable[[str], Connection]
 """From the name of a session to a new connection for it."""

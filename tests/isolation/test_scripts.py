@@ -22,7 +22,7 @@ from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
 from exdbsql.replication.replicator import Replication
-from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.dictionary import Dictionary
 from loopback import free_ports
 
 HERE = Path(__file__).parent

@@ -17,8 +17,8 @@ from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError, IntegrityError
-from exdbsql.schema.model.dictionary import Dictionary
 from tests.row_writes import writing
 
 DDL = """

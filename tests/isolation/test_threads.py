@@ -18,8 +18,8 @@ from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError
-from exdbsql.schema.model.dictionary import Dictionary
 
 pytestmark = pytest.mark.threads
 

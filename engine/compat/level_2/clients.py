@@ -4,7 +4,8 @@ from typing import Any
 
 from exdbsql.engine.compat.level_2.gate import value_forms
 from exdbsql.engine.compat.level_2.inventory import unknown_fields
-from exdbsql.schema.model.dictionary import Dictionary, dictionary_to_wire
+from exdbsql.schema.dictionary_wire import dictionary_to_wire
+from exdbsql.schema.model.dictionary import Dictionary
 
 
 def dictionary_for_client(dictionary: Dictionary) -> dict[str, Any]:

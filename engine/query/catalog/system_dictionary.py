@@ -6,6 +6,7 @@ That dictionary never changes. Its catalog rows are therefore built once per pro
 from functools import cache
 
 from exdbsql.schema.catalogs.declarations import system_relations
+from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.lexer.stored_names import stored_name
 from exdbsql.schema.model.access import PUBLIC, SUPERUSER, Access, Acl, Grant, ObjectKey, initial_acl
 from exdbsql.schema.model.dictionary import Dictionary
@@ -31,6 +32,6 @@ def system_dictionary() -> Dictionary:
             lists[ObjectKey(one.kind, name)] = readable
     access = Access(objects=PersistentMap(lists))
     types: dict[str, SqlType] = {one.name: one for one in STANDARD_DOMAINS.values()}
-    return Dictionary(
+    return new_dictionary(
         types=PersistentMap(types), tables=PersistentMap(tables), views=PersistentMap(views), access=access
     )

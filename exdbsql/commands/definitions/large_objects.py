@@ -11,6 +11,7 @@ from exdbsql.engine.txn.system.large_objects import LargeObjects, may_have_objec
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.changes.privilege_changes import change_access, with_owner, without_grantees
 from exdbsql.schema.changes.role_changes import role_in_use
+from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.model.access import LARGE_OBJECT, Access
 from exdbsql.schema.model.access_actions import DropOwned, DropRoles, GrantPrivileges, ReassignOwned, SetOwner
 from exdbsql.schema.model.ddl_statements import AccessChange, CreateDatabase, DdlStatement, DropDatabase
@@ -50,7 +51,7 @@ def change_privileges(session: CommandSession, change: AccessChange) -> bool:
             objects.lock(int(name), change.tag)
             one, access = objects.get(int(name)), txn.below.access
             single = change if isinstance(action, SetOwner) else replace(change, action=replace(action, names=(name,)))
-            made, notices = change_access(Dictionary(access=one.listed_in(access)), single)
+            made, notices = change_access(new_dictionary(access=one.listed_in(access)), single)
             report_change(session, action, access, notices)
             objects.save(one.with_acl(made.access.acl(one.key), access))
 

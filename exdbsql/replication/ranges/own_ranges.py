@@ -15,6 +15,7 @@ from exdbsql.replication.ranges.grants import NEW_LEDGER, RANGES, RangeRequest, 
 from exdbsql.replication.ranges.intervals import fitted
 from exdbsql.replication.ranges.sizes import RangedSequence, ranged_sequences
 from exdbsql.replication.ranges.stock import Stock, stock_from_wire
+from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED, Sequence
 from exdbsql.schema.threads.locks import new_lock
@@ -57,7 +58,7 @@ class OwnRanges:
         self._engine, self._disk, self._cluster, self._on_batch = engine, disk, cluster, on_batch
         self._is_site = is_site
         self._lock = new_lock()
-        self._ranged: tuple[Dictionary, set[str], dict[int, RangedSequence]] = (Dictionary(), set(), {})
+        self._ranged: tuple[Dictionary, set[str], dict[int, RangedSequence]] = (new_dictionary(), set(), {})
         """A dictionary, the names of its node-local tables, and its sequences with ranges."""
         self._saved, is_copy = ([], False) if disk is None else disk.read()
         self._stocks = {sequence_id: stock_from_wire(wire) for sequence_id, wire in self._saved}

@@ -21,8 +21,8 @@ from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.txn.rebuilds import build_index, duplicate_key, rekeyed
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.threads.steps import run_steps
 
 COLUMNS = "id int, few int, many int, word text"

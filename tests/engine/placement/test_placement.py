@@ -14,7 +14,8 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.monitoring.status import database_status
-from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
+from exdbsql.schema.dictionary import Dictionary
+from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 
 
 @pytest.fixture(autouse=True)

@@ -7,8 +7,8 @@ import pytest
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import DataError, Error, IntegrityError, ProgrammingError
-from exdbsql.schema.model.dictionary import Dictionary
 from tests.row_writes import writing
 
 

@@ -18,7 +18,7 @@ from exdbsql.engine.mvcc.disk import contents
 from exdbsql.engine.placement import settings
 from exdbsql.engine.query.runtime.spilling import row_file
 from exdbsql.engine.txn import serializable
-from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.dictionary import Dictionary
 
 pytestmark = pytest.mark.memory_store  # The tests move their own tables.
 

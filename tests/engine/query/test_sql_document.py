@@ -11,8 +11,8 @@ from exdbsql.engine.query.binder.functions.calls import FORMS
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.prepare import Planner
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import ELEMENT_CHECK, FIELD_CHECK
 
 DOCS = Path(__file__).parents[3] / "docs"

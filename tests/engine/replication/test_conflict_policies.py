@@ -7,8 +7,8 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.mvcc.dots import conflict_log
+from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.distribution.shipment import RowFilter
-from exdbsql.schema.model.dictionary import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.threads.steps import run_steps
 
 NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)

@@ -13,8 +13,8 @@ from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc.encoding.layouts import Layouts
 from exdbsql.engine.placement import settings
 from exdbsql.engine.replication.snapshot_import import SnapshotImport
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ProtocolError
-from exdbsql.schema.model.dictionary import Dictionary
 
 SCHEMA = """
 CREATE TABLE small (id integer PRIMARY KEY);

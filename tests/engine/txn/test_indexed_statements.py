@@ -13,7 +13,7 @@ from exdbsql.engine.mvcc.indexing import grouped_entries
 from exdbsql.engine.mvcc.memory import store as memory_store
 from exdbsql.engine.mvcc.memory import table_scans
 from exdbsql.engine.query.runtime import scans
-from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.dictionary import Dictionary
 
 INDEXES = [
     "(a, b)",

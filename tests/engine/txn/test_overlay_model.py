@@ -14,8 +14,8 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 from exdbsql.engine.database import Database
 from exdbsql.engine.txn.transaction import Savepoint, Transaction
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError, IntegrityError
-from exdbsql.schema.model.dictionary import Dictionary
 from tests.row_writes import writing
 
 DDL = """

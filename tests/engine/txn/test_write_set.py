@@ -10,7 +10,7 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.base.sharing import Sharing
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.values.jsonb import Jsonb
 
 

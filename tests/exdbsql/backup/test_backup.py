@@ -12,7 +12,7 @@ import exdbsql
 from exdbsql import api
 from exdbsql.backup import source
 from exdbsql.engine.durability import image
-from exdbsql.schema.model.dictionary import dictionary_to_wire
+from exdbsql.schema.dictionary_wire import dictionary_to_wire
 from waiting import eventually
 
 EVERYTHING = [

@@ -4,7 +4,8 @@ import pytest
 
 import exdbsql
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
+from exdbsql.schema.dictionary import Dictionary
+from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 
 SETUP = """CREATE TABLE t (a integer, b varchar(5)); INSERT INTO t VALUES (1, 'x'), (2, 'x');
 CREATE MATERIALIZED VIEW m (k) AS SELECT b, sum(a) AS total FROM t GROUP BY b; CREATE UNIQUE INDEX ON m (k)"""

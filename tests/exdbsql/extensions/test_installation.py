@@ -9,7 +9,7 @@ from exdbsql.api import load_dictionary
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.ddl.files import canonical
-from exdbsql.schema.model.dictionary import dictionary_from_wire, dictionary_to_wire
+from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.dump_script import DumpScript
 
 SCHEMA = """

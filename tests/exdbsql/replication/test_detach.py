@@ -14,7 +14,7 @@ from exdbsql.engine.database import Database
 from exdbsql.replication.detachment import KeptTables
 from exdbsql.replication.discarded_rows import write_script
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.types import codec
 from exdbsql.server.service import SqlService
 from tests.row_writes import writing

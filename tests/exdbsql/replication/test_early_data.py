@@ -22,8 +22,8 @@ from exdbsql.replication.early_data import (
     put_together,
 )
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error, OperationalError
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types import codec
 from tests.row_writes import writing
 from waiting import eventually

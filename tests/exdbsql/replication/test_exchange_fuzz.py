@@ -16,8 +16,8 @@ from exdbsql.engine.query.runtime.digests import table_digest
 from exdbsql.engine.replication.shipments import form_of
 from exdbsql.replication.exchange_store import ClusterExchangeStore
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error, ProtocolError
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.codec import pack_rows
 
 

@@ -9,8 +9,8 @@ from exdbsql.engine.mvcc.tables import definition_compiler
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.engine.txn import claims
 from exdbsql.engine.txn.write_set import WriteSet
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import IntegrityError
-from exdbsql.schema.model.dictionary import Dictionary
 from logged_ddl import apply_prepared, execute_ddl
 
 TABLE = "CREATE TABLE t (id int PRIMARY KEY, body text, n int)"

@@ -19,8 +19,8 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.dots.version_vectors import Dots
 from exdbsql.replication.exchange_store import ClusterExchangeStore
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ClusterError, Error
-from exdbsql.schema.model.dictionary import Dictionary
 from tests.row_writes import writing
 
 SCHEMA = Dictionary().with_all(parse_ddl("CREATE DISTRIBUTED TABLE t (id integer PRIMARY KEY)"))

@@ -9,8 +9,8 @@ from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.distribution.dot_set import Dot
-from exdbsql.schema.model.dictionary import Dictionary
 from tests.row_writes import writing
 
 SCHEMA = "CREATE TABLE t (id int PRIMARY KEY); CREATE DISTRIBUTED TABLE x (id int PRIMARY KEY)"

@@ -10,8 +10,8 @@ import pytest
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import DataError, Error, IntegrityError, OperationalError
-from exdbsql.schema.model.dictionary import Dictionary
 
 INSERT = "INSERT INTO t VALUES (?, ?, ?, ?)"
 UPDATE = "UPDATE t SET grp = ?, name = ? WHERE id = ?"

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import exdbsql
-from exdbsql.schema.model.dictionary import dictionary_from_wire, dictionary_to_wire
+from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from waiting import DEADLINE_S, eventually
 
 BOOK = "INSERT INTO b VALUES (?, ?, int4range(?, ?))"

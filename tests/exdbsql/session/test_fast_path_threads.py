@@ -9,8 +9,8 @@ import pytest
 
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError
-from exdbsql.schema.model.dictionary import Dictionary
 
 pytestmark = pytest.mark.threads
 

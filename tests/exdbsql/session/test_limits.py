@@ -12,8 +12,8 @@ import pytest
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error, OperationalError, ProgrammingError
-from exdbsql.schema.model.dictionary import Dictionary
 
 pytestmark = [pytest.mark.threads, pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")]
 """An exception that arrives in a destructor is shown and swallowed; the statement is stopped a moment later."""

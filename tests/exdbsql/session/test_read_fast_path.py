@@ -8,8 +8,8 @@ import pytest
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error, InterfaceError, OperationalError, ProgrammingError
-from exdbsql.schema.model.dictionary import Dictionary
 
 POINT = "SELECT name FROM t WHERE id = ?"
 SEEK = "SELECT id FROM t WHERE grp = ?"

@@ -16,8 +16,8 @@ from exdbsql.pgwire.backend import message
 from exdbsql.pgwire.handler import MessageHandler
 from exdbsql.pgwire.output import Output
 from exdbsql.scheduling.executors import Executor
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.memory import caches
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.session.limits import held_state, memory_budget
 
 MB = 2**20

@@ -5,8 +5,8 @@ import re
 import pytest
 
 import exdbsql
+from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.dictionary import dictionary_from_wire, dictionary_to_wire
 
 TENANT = "tenant = current_setting('app.tenant')::int"
 SETUP = f"""

@@ -8,8 +8,8 @@ import pytest
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError, ProgrammingError
-from exdbsql.schema.model.dictionary import Dictionary
 
 INSERT = "INSERT INTO t VALUES (?, ?, ?)"
 UPDATE = "UPDATE t SET grp = ? WHERE id = ?"

@@ -4,9 +4,9 @@ import pytest
 
 from exdbsql import NotSupportedError, ProgrammingError
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.delta import apply_delta, delta_between
-from exdbsql.schema.model.dictionary import Dictionary
 
 
 def after(dictionary, script):

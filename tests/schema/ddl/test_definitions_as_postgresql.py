@@ -3,8 +3,8 @@
 import pytest
 
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.dictionary import Dictionary
 
 BASE = """
     create table p (id int primary key, code text unique, n int, big bigint, constraint pair unique (n, big));

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from exdbsql.schema.ddl.files import canonical, definitions_in, schema_text
+from exdbsql.schema.dictionary_wire import dictionary_to_wire
 from exdbsql.schema.errors import DatabaseError, OperationalError, ProgrammingError
-from exdbsql.schema.model.dictionary import dictionary_to_wire
 
 SCHEMA = "-- The shop.\ncreate table customers (id int primary key, name text);\ncreate index on customers (name);\n"
 

@@ -8,10 +8,11 @@ import pytest
 
 from exdbsql.engine.ddl.alterations import check_expressions
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
+from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
 from exdbsql.schema.model import dependencies
 from exdbsql.schema.model.delta import apply_delta, apply_deltas, delta_between, delta_from_wire, delta_to_wire
-from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
 
 BASE = """
 CREATE ROLE ann; CREATE ROLE bob; CREATE ROLE cy; CREATE ROLE dee;

@@ -3,9 +3,10 @@
 import pytest
 
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
+from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import ProgrammingError, ProtocolError
 from exdbsql.schema.model.ddl_statements import CreateIndex, CreateTable
-from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.table import Column, IndexDef, Table, TableKind, UniqueKey
 from exdbsql.schema.types.codec import pack, unpack
 from exdbsql.schema.types.sql_types import INTEGER

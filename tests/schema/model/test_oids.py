@@ -10,9 +10,10 @@ from exdbsql.engine.compat.level_2.clients import dictionary_for_client
 from exdbsql.engine.compat.level_2.gate import newer_forms
 from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
+from exdbsql.schema.dictionary_wire import dictionary_from_wire
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.delta import apply_delta, delta_between, delta_from_wire, delta_to_wire
-from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire
 from exdbsql.schema.model.oids import derived_oid
 
 CREATE = "CREATE TABLE a (x int);"

@@ -7,10 +7,10 @@ from hypothesis import strategies as st
 
 from exdbsql.api import load_dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.model.ddl_statements import CreateIndex, CreateTable
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import check_expression, default_expression
 from exdbsql.schema.model.printer import create_table_sql
 from exdbsql.schema.model.table import Check, Column, IndexColumn, IndexDef, Table, TableKind, UniqueKey

@@ -34,10 +34,10 @@ from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.shipment import TableShipment
 from exdbsql.schema.errors import ConflictError
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.threads.steps import Steps
 
 IN_MEMORY = Path("/dev/shm")

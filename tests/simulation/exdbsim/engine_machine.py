@@ -28,8 +28,8 @@ from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
 from exdbsql.replication.state_machine import CLOSE, transaction_command
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.difference import Sides
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types import codec

@@ -16,9 +16,9 @@ from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log import redo
 from exdbsql.engine.replication import pieces
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.distribution.shipment import RowChoice
 from exdbsql.schema.errors import ConflictError
-from exdbsql.schema.model.dictionary import Dictionary
 from tests.exchange_network import Network
 
 SCHEMA = Dictionary().with_all(parse_ddl("CREATE DISTRIBUTED TABLE t (id integer PRIMARY KEY, version integer)"))

@@ -18,8 +18,8 @@ from exdbsql.cluster.state_machine import Origin
 from exdbsql.engine.mvcc.tables import definition_compiler
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import SNAPSHOT_TOO_OLD
 from exdbsql.schema.types import codec
 from logged_ddl import execute_ddl

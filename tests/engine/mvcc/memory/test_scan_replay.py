@@ -12,8 +12,8 @@ from exdbsql.engine.mvcc.memory.scan_replay import applied, replayed
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError, OperationalError
-from exdbsql.schema.model.dictionary import Dictionary
 from tests.row_writes import writing
 
 

@@ -7,7 +7,7 @@ import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.library import row_versions
-from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.dictionary import Dictionary
 
 SCRIPT = """
 CREATE TABLE t (id integer PRIMARY KEY, kind integer NOT NULL, n integer NOT NULL, parent integer, flag boolean,

@@ -9,7 +9,7 @@ import pytest
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.dictionary import Dictionary
 
 COLUMNS = "(id integer PRIMARY KEY, name text, a integer, b integer, status text NOT NULL, m numeric, gone boolean)"
 INDEXES = [

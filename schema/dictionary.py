@@ -1,0 +1,36 @@
+"""The class of all dictionaries. Internal signatures name its base, :mod:`exdbsql.schema.model.dictionary`."""
+
+from collections.abc import Mapping
+from typing import Final, Self, cast
+
+from exdbsql.schema.changes.apply import apply_ddl
+from exdbsql.schema.model import dictionary as model
+from exdbsql.schema.model.ddl_statements import DdlStatement
+from exdbsql.schema.model.script import dictionary_sql
+from exdbsql.schema.model.search_path import STORED_PATH, Names
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.versioning.overrides import active_overrides
+
+
+class Dictionary(model.Dictionary):
+    """An immutable set of definitions. ``Dictionary()`` is empty."""
+
+    __slots__ = ()
+
+    def with_ddl(self, stmt: DdlStatement) -> Self:
+        preview = self._preview
+        if preview is not None and preview[0] is stmt and active_overrides() is None:
+            object.__setattr__(self, "_preview", None)  # Otherwise each dictionary would keep all later ones in memory.
+            return cast("Self", preview[1])
+        return cast("Self", apply_ddl(self.indexed(), stmt).indexed())
+
+    @property
+    def all_types(self) -> Mapping[str, SqlType]:
+        return Names(self, STORED_PATH).types
+
+    def to_sql(self) -> str:
+        return "\n\n".join(dictionary_sql(self))
+
+
+new_dictionary: Final[type[model.Dictionary]] = Dictionary
+"""The constructor, for modules whose signatures name the base class."""

@@ -1,0 +1,136 @@
+"""A whole dictionary as data for the codec, in snapshots, backups and answers to clients."""
+
+from typing import Any
+
+from exdbsql.schema.dictionary import new_dictionary
+from exdbsql.schema.errors import ProgrammingError, ProtocolError
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA
+from exdbsql.schema.model.access import INITIAL_ACCESS, access_from_wire, access_to_wire
+from exdbsql.schema.model.dictionary import CODE_PARTS, Dictionary
+from exdbsql.schema.model.entry_wire import part_from_wire, part_to_wire
+from exdbsql.schema.model.extensions import Extension
+from exdbsql.schema.model.layouts import NO_LAYOUTS, layouts_from_wire, layouts_to_wire
+from exdbsql.schema.model.lookups import Term
+from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
+from exdbsql.schema.model.parts import Entry
+from exdbsql.schema.model.routine_wire import definitions_to_wire, routines_from_wire, triggers_from_wire
+from exdbsql.schema.model.table import (
+    CommentKey,
+)
+from exdbsql.schema.model.wire import (
+    index_for_released_clients,
+    index_from_wire,
+    index_to_wire,
+    is_text_for_released_clients,
+    sequence_from_wire,
+    sequence_to_wire,
+    table_for_released_clients,
+    table_from_wire,
+    table_to_wire,
+    type_from_wire,
+    type_to_wire,
+    view_from_wire,
+    view_to_wire,
+)
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.structures.persistent_map import PersistentMap
+
+
+def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> dict[str, Any]:
+    """The dictionary, ids and version included, as lists and dicts that the codec packs.
+
+    `for_client` omits roles and privileges, which include password verifiers.
+    """
+    has_access = not for_client and dictionary.access != INITIAL_ACCESS
+    databases = {name: {} if for_client else dict(values) for name, values in sorted(dictionary.databases.items())}
+    terms = {} if for_client else dictionary.references.terms
+    references = [[*entry, list(map(list, named))] for entry, named in sorted(terms.items())]
+    code = {part: sorted(getattr(dictionary, part).items()) for part in CODE_PARTS}
+    extensions = sorted(map(list, dictionary.extensions.values()))
+    # Released clients cannot read this field in a table.
+    unenforced = {
+        name: replace(t, enforces_references=True) for name, t in dictionary.tables.items() if not t.enforces_references
+    }
+    indexes = [index for _, index in sorted(dictionary.indexes.items())]
+    if for_client:
+        indexes = [index.with_padding(is_ignored=False) for index in indexes]
+    # Nor can they read the method of an index or an EXCLUDE constraint.
+    simple = list(map(index_for_released_clients, indexes)) if for_client else indexes
+    # Nor can they read the types that they get as text.
+    types = [made for _, made in sorted(dictionary.types.items())]
+    tables = [table for _, table in sorted(dictionary.tables.updated(unenforced).items())]
+    known = [made for made in types if not (for_client and is_text_for_released_clients(made))]
+    shown = list(map(table_for_released_clients, tables)) if for_client else tables
+    column_ids = [] if for_client else [[one, dict(ids)] for one, ids in sorted(dictionary.shared_column_ids.items())]
+    packed = {
+        **({"declared_types": list(map(type_to_wire, types))} if known != types else {}),
+        **({"declared_tables": list(map(table_to_wire, tables))} if shown != tables else {}),
+        **({"declared_indexes": list(map(index_to_wire, indexes))} if simple != indexes else {}),
+        **({"unenforced": sorted(unenforced)} if unenforced else {}),
+        **{part: [definitions_to_wire(group) for _, group in groups] for part, groups in code.items() if groups},
+        **({"extensions": extensions} if extensions else {}),
+        **{part: part_to_wire(part, entries) for part in OPTIONAL_PARTS if (entries := getattr(dictionary, part))},
+        **({"references": references} if references else {}),
+        **({"schemas": sorted(dictionary.schemas)} if dictionary.schemas != {PUBLIC_SCHEMA} else {}),
+        **({"databases": databases} if databases != {"": {}} else {}),
+        **({"access": access_to_wire(dictionary.access)} if has_access else {}),
+        **({} if for_client or dictionary.layouts.since is None else {"layouts": layouts_to_wire(dictionary.layouts)}),
+        **({"column_ids": column_ids} if column_ids else {}),
+        "version": dictionary.version,
+        "next_table_id": dictionary.next_table_id,
+        "types": list(map(type_to_wire, known)),
+        "tables": list(map(table_to_wire, shown)),
+        "indexes": list(map(index_to_wire, simple)),
+        "sequences": [sequence_to_wire(made) for _, made in sorted(dictionary.sequences.items())],
+        "views": [view_to_wire(view) for _, view in sorted(dictionary.views.items())],
+        "comments": sorted([key.kind, key.name, key.part, text] for key, text in dictionary.comments.items()),
+    }
+    # A server that lacks an optional part must fail to read it. Otherwise it would serve tables without their policies.
+    is_extended = any(part.is_definition and name in packed for name, part in OPTIONAL_PARTS.items())
+    return {"extended": packed} if is_extended and not for_client else packed
+
+
+def dictionary_from_wire(packed: Any) -> Dictionary:
+    """The dictionary that `dictionary_to_wire` gave; ProtocolError where `packed` is none."""
+    try:
+        packed = packed.get("extended", packed)
+        packed = {**packed, **packed.get("newer", {})}
+        types = {one.name: one for one in map(type_from_wire, packed.get("declared_types", packed["types"]))}
+        tables = [table_from_wire(table, types) for table in packed.get("declared_tables", packed["tables"])]
+        unenforced = set(packed.get("unenforced", ()))
+        tables = [replace(one, enforces_references=False) if one.name in unenforced else one for one in tables]
+        indexes = [index_from_wire(index) for index in packed.get("declared_indexes", packed["indexes"])]
+        sequences = [sequence_from_wire(one) for one in packed["sequences"]]
+        views = [view_from_wire(view) for view in packed["views"]]
+        routines = map(routines_from_wire, packed.get("routines", ()))
+        triggers = map(triggers_from_wire, packed.get("triggers", ()))
+        optional: dict[str, Any] = {part: part_from_wire(part, packed.get(part, ())) for part in OPTIONAL_PARTS}
+        made = new_dictionary(
+            **optional,
+            extensions=PersistentMap({one.name: one for one in map(Extension._make, packed.get("extensions", ()))}),
+            routines=PersistentMap({group[0].name: group for group in routines}),
+            triggers=PersistentMap({group[0].relation: group for group in triggers}),
+            tables=PersistentMap({table.name: table for table in tables}),
+            indexes=PersistentMap({index.name: index for index in indexes}),
+            layouts=layouts_from_wire(packed["layouts"]) if "layouts" in packed else NO_LAYOUTS,
+            shared_column_ids=PersistentMap({int(one): dict(ids) for one, ids in packed.get("column_ids", ())}),
+            version=int(packed["version"]),
+            next_table_id=int(packed["next_table_id"]),
+            types=PersistentMap(types),
+            sequences=PersistentMap({one.name: one for one in sequences}),
+            views=PersistentMap({view.name: view for view in views}),
+            comments=PersistentMap({CommentKey(*map(str, key)): str(text) for *key, text in packed["comments"]}),
+            access=access_from_wire(packed["access"]) if "access" in packed else INITIAL_ACCESS,
+            schemas=frozenset(map(str, packed.get("schemas", (PUBLIC_SCHEMA,)))),
+            databases=PersistentMap((name, dict(of)) for name, of in dict(packed.get("databases", {"": {}})).items()),
+        )
+        return _with_references(made, packed["references"]) if "references" in packed else made
+    except (AttributeError, LookupError, TypeError, ValueError, ProgrammingError) as problem:
+        raise ProtocolError(f"malformed dictionary data: {problem}") from problem
+
+
+def _with_references(dictionary: Dictionary, packed: Any) -> Dictionary:
+    """The dictionary with its stored references, so that no node has to parse its definitions to apply a delta."""
+    parts = ("types", "tables", "indexes", "views", *CODE_PARTS, *OPTIONAL_PARTS)
+    references: dict[Entry, tuple[Term, ...]] = {(part, key): () for part in parts for key in getattr(dictionary, part)}
+    return dictionary.indexed(references | {(part, key): tuple(map(tuple, terms)) for part, key, terms in packed})
