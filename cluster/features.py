@@ -63,6 +63,9 @@ LEVEL_4_ROWS: Final = 4
 HEALTH_REPORTS: Final = 4
 """The messages about the health of nodes. Only the peer needs this level."""
 
+CONFINED_SITES: Final = 4
+"""The admissions of confined sites."""
+
 SUPPORTED_LEVEL: Final = 4
 """The highest level of this version. A level includes all lower ones."""
 

@@ -298,6 +298,7 @@ class ClusterParams:
     secret: str | None = field(default=None, repr=False)
     secret_required: bool = True
     hub_only: bool = False
+    confined: bool = False
     election_timeout_ms: int = 1000
     stall_timeout_ms: int = 3000
     tcp: TcpParameters = field(init=False, repr=False, compare=False)
@@ -311,6 +312,8 @@ class ClusterParams:
         self._check_numbers()
         check_secret(self.secret)
         check_bool("secret_required", self.secret_required)
+        if check_bool("confined", self.confined) and not (self.hub_only and self.secret is None):
+            raise wrong("confined", "needs hub_only, and cannot be combined with a secret")
         if check_bool("hub_only", self.hub_only):
             self._check_site()
         if self.listen is not None:

@@ -391,6 +391,7 @@ def join_cluster(
         disk=storage,
         synchronised=synchronised,
         diverged=replication.diverged,
+        admissions=lambda: engine.dictionary.access.admissions,
         definitions=lambda: packed_definitions(engine),
         first_command=None if seed is None else lambda: seed.pending_command(engine),
         restored=None if staged is None else staged.replicated_state(params),

@@ -37,11 +37,13 @@ class Sites:
     Attributes:
         ids: the connected sites, including this node if it is one. A node with a rank never counts as a site. The set
             is replaced and never modified, so any thread may read it.
+        confined: the nodes that have an admission, whether connected or not (R21). It is replaced likewise.
     """
 
     def __init__(self, core: Core) -> None:
         self.core = core
         self.ids: frozenset[int] = frozenset()
+        self.confined: frozenset[int] = frozenset()
         self._announced = {core.id} if core.config.hub_only else set()
 
     def note(self, node_id: int, is_connected_site: bool) -> None:

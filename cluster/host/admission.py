@@ -7,8 +7,8 @@ from. The digests of initial dictionaries that this peer knows are then trusted 
 from collections.abc import Callable
 from typing import Final
 
-from exdbsql.cluster.features import LOWEST_LEVEL, SUPPORTED_LEVEL, MemberLevels
-from exdbsql.cluster.replica.machine import CountedMachine
+from exdbsql.cluster.features import CONFINED_SITES, LOWEST_LEVEL, SUPPORTED_LEVEL, MemberLevels
+from exdbsql.cluster.host.hosted_machine import HostedMachine
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.transport.frames import CONTROL
 from exdbsql.cluster.transport.handshake import MAX_DIGESTS, Hello, Refusal, digest_of, judge, refuse_level
@@ -21,7 +21,7 @@ MANY_LINES: Final = 100
 """Lines that are kept of each."""
 
 
-class Admission:
+class PeerAdmission:
     """The :class:`~exdbsql.cluster.transport.tcp.AdmissionPolicy` of one incarnation in a cluster.
 
     Attributes:
@@ -31,7 +31,7 @@ class Admission:
     def __init__(
         self,
         replica: Replica,
-        machine: CountedMachine,
+        machine: HostedMachine,
         schema_text: str,
         levels: MemberLevels,
         finish: Callable[[Error], None],
@@ -78,7 +78,12 @@ class Admission:
 
     def judge(self, hello: Hello) -> Refusal | None:
         """Return the refusal for a peer, or None to admit it."""
+        if (refusal := self.judge_key(hello.node_id, hello.site_key)) is not None:
+            return refusal
         own = self.own_hello(CONTROL)
+        if hello.site_key is not None:  # Its dictionary is not parsed. If that differs, it gets a snapshot.
+            refusal = judge(hello, own, (), lambda text, sides: [])
+            return refusal or refuse_level(hello, own, max(self._replica.feature_level, CONFINED_SITES))
         accepted = self._digests
         if self._replica.config.durable and hello.cluster_id == own.cluster_id != 0:
             # Members may have joined at different versions of the schema, and a restart loses the digests.
@@ -88,6 +93,23 @@ class Admission:
         if refusal is not None:
             self._note(hello.node_id, refusal)
         return refusal
+
+    def judge_key(self, node_id: int, site_key: str | None) -> Refusal | None:
+        """A node ID with an admission connects only with its key, and a site's certificate needs an admission."""
+        admission, core = self._machine.admissions().get(node_id), self._replica.core
+        if admission is None and site_key is None:
+            return None
+        if admission is None or core.config.hub_only:
+            why = "has not been admitted"
+        elif admission.removed or site_key in admission.removed_keys:
+            why = "has been removed"
+        elif site_key != admission.key:
+            why = "is confined, and needs the certificate with its admitted key"
+        elif not admission.is_active(core.cluster):
+            why = f"is suspended until cluster {core.cluster:016x} runs ALTER CLUSTER ADMIT SITE"
+        else:
+            return None
+        return Refusal("admission", f"site {node_id} {why}", refused_by=core.id)
 
     def _judge_level(self, hello: Hello, own: Hello) -> Refusal | None:
         """This node stops if its cluster still runs with a peer that is too old. As leader, it would cut that peer off."""
@@ -105,7 +127,7 @@ class Admission:
         elsewhere = self._replica.core.begin_elsewhere
         (elsewhere.discard if begins_alike else elsewhere.add)(hello.node_id)
         for digest in (digest_of(hello.dictionary), *hello.digests):
-            if len(self._digests) < MAX_DIGESTS:
+            if len(self._digests) < MAX_DIGESTS and hello.site_key is None:
                 self._digests.add(digest)
 
     def refused(self, refusal: Refusal) -> None:

@@ -12,7 +12,7 @@ raises an error.
 """
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -64,6 +64,7 @@ from exdbsql.schema.errors import (
     NoQuorumError,
     OperationalError,
 )
+from exdbsql.schema.model.admissions import Admission
 from exdbsql.schema.threads.supervisor import PROCESS, Supervisor
 
 COMMAND_LIMIT: Final = FRAME_LIMIT // 4
@@ -97,6 +98,7 @@ class ClusterNode:
             of a quorum, the first time before `wait_ready` returns. An Error that it raises ends the node.
         diverged: called when the replicated state must not be served until the next call of `synchronised`.
         definitions: encodes the current definitions for a node of another cluster that wants to join.
+        admissions: gives the confined sites by node ID.
         first_command: gives a command that must be applied before the node is ready, or None once it has been. Several
             nodes may propose theirs, so the state machine must reject all but the first.
         restored: the state from a backup with which an in-memory node starts.
@@ -130,6 +132,7 @@ class ClusterNode:
         synchronised: Callable[[], object] = lambda: None,
         diverged: Callable[[], None] = lambda: None,
         definitions: Callable[[], bytes] = bytes,
+        admissions: Callable[[], Mapping[int, Admission]] = dict,
         first_command: Callable[[], bytes | None] | None = None,
         restored: Saved | None = None,
         peer_service: PeerService | None = None,
@@ -139,6 +142,7 @@ class ClusterNode:
         self.node_id = params.nodeId
         self._machine = HostedMachine(params.nodeId, state_machine, synchronised, first_command, sequences)
         self._machine.diverged, self._machine.definitions = diverged, definitions
+        self._machine.admissions = admissions
         self._runtimes = RuntimeFactory(
             params,
             self._machine,

@@ -8,8 +8,10 @@ from typing import Final, cast
 
 from exdbsql.cluster.host import membership_changes
 from exdbsql.cluster.host.listener import Listener
+from exdbsql.cluster.parameters import MAX_NODE_ID, check_int
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.threads.request_queue import Request
+from exdbsql.cluster.transport.tls import verifies_peers
 from exdbsql.schema.errors import ClusterError, Error
 
 log = logging.getLogger("exdbsql.cluster")
@@ -56,6 +58,20 @@ class OperatorCalls:
             raise result
         return cast(str, result)
 
+    def check_admission(self, node_id: int) -> None:
+        """Raise an error if the node with this ID cannot be a confined site."""
+        runtime = self._listener.runtime
+        check_int("node id", node_id, 0, MAX_NODE_ID)
+        if node_id == runtime.node_id or runtime.replica.core.configuration.rank(node_id):
+            raise ClusterError(f"cannot admit site {node_id}: it is a voter or this node")
+        if not runtime.replica.config.durable or runtime.params.quorumCallback is not None:
+            raise ClusterError(f"cannot admit site {node_id}: the cluster must be durable, and have no quorumCallback")
+        if (tls := runtime.params.tcp.ssl_params) is None or not verifies_peers(tls):
+            raise ClusterError(
+                f"cannot admit site {node_id}: this node does not verify the certificates of its peers",
+                hint="Set ca_file in the ssl_params of every node, and leave verify_mode unset.",
+            )
+
     def remove_node(self, node_id: int, timeout: float | None = 10.0) -> None:
         """Remove a member that will not return, and wait until the change is committed.
 
@@ -63,10 +79,17 @@ class OperatorCalls:
             ClusterError: no such member; it is connected; it is this node; not decided within `timeout` seconds.
             NoQuorumError: there is no quorum to decide it.
         """
+
+        def remove(replica: Replica) -> None:
+            runtime = self._listener.runtime
+            runtime.follow_admissions()
+            if runtime.admission_of(node_id) is None or not membership_changes.is_off(replica, node_id):
+                membership_changes.remove(replica, node_id)
+
         self._change_member(
             "remove_node()",
             node_id,
-            lambda r: membership_changes.remove(r, node_id),
+            remove,
             lambda r: membership_changes.is_off(r, node_id),
             timeout,
         )

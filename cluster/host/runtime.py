@@ -21,7 +21,7 @@ from exdbsql.cluster.core.message_codec import from_wire
 from exdbsql.cluster.core.phases import HALTED
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.features import HEALTH_REPORTS, MemberLevels
-from exdbsql.cluster.host.admission import Admission
+from exdbsql.cluster.host.admission import PeerAdmission
 from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.current_reads import LEASE_MS, clock_s
 from exdbsql.cluster.host.demand_transfer import Demand, follow_demand
@@ -82,6 +82,7 @@ from exdbsql.schema.errors import (
     ProtocolError,
     SyncError,
 )
+from exdbsql.schema.model.admissions import Admission
 from exdbsql.schema.sqlstate import DISK_FULL
 
 log = logging.getLogger("exdbsql.cluster")
@@ -199,7 +200,7 @@ class Runtime:
         self.window = self.ready_loop.window
         levels_file = None if disk is None else marker_file.path.with_name(f"node-{self.node_id}.levels.json")
         self.levels = MemberLevels(self.node_id, levels_file)
-        self.admission = Admission(self.replica, machine, schema_text, self.levels, self.finish, on_change)
+        self.admission = PeerAdmission(self.replica, machine, schema_text, self.levels, self.finish, on_change)
         self.progress = MemberProgress(self.node_id, self.send_control)
         self._first_level = FirstLevel(self.replica, self.levels, self.ask)
         self.departure = Departure(self)
@@ -217,6 +218,7 @@ class Runtime:
         self._first_due: int | None = None
         self._is_proposing_first = False
         self._is_passing_over = False
+        self._admissions: object = None
         self._connected_to: set[int] = set()
         self._there: dict[int, Member] = {}
         """The nodes that the application was told have come, in this incarnation: that those of the former one are gone, it knows."""
@@ -292,7 +294,7 @@ class Runtime:
         ready_loop.transport = self._transport
         work_watch = WorkWatch(ready_loop, self._disk_folder)
         try:
-            self._connect_to_peers()
+            self.follow_admissions()
             self.proposal_timeout.begin(loop.time())
             self.coordinator.take_up()
             loop.selector.on_alarm = request_queue.wake
@@ -395,6 +397,7 @@ class Runtime:
             return
         loop = asyncio.get_running_loop()
         self.ready_loop.strand.call_later(TICK_S, self._tick)
+        self.follow_admissions()
         self.replica.core.health.storage = self._machine.storage_state()
         self.replica.core.repair.is_local = self._machine.repairs_itself()
         if self.ready_loop.strand.expects_long():
@@ -554,9 +557,17 @@ class Runtime:
         for node_id, member in sorted(there.items()):
             self._notify(1, members.get(node_id, member))
 
+    def follow_admissions(self) -> None:
+        """Act on a change of the admissions, or of the cluster that they must name."""
+        admissions, core = self._machine.admissions(), self.replica.core
+        if (admissions, core.cluster) != self._admissions and self._transport is not None:
+            self._admissions, core.sites.confined = (admissions, core.cluster), frozenset(admissions)
+            self._transport.review_keys()
+            self._connect_to_peers()
+
     def _connect_to_peers(self) -> None:
         assert self._transport is not None
-        peers = self.replica.peers()
+        peers = {i: member for i, member in self.replica.peers().items() if self.admission_of(i) is None}
         is_voter = (self.replica.core.configuration.member(self.node_id) or self.replica.core.me).rank > 0
         for node_id, member in peers.items():
             self._transport.connect_to(node_id, member.addr, may_be_site=is_voter and not member.rank)
@@ -570,6 +581,7 @@ class Runtime:
         """Handle a newly connected peer."""
         log.debug("node %d: node %d is connected", self.node_id, node_id)
         assert self._transport is not None
+        self.follow_admissions()
         reports_health = not self.levels.lacking(HEALTH_REPORTS, [node_id])
         self.replica.peer_connected(node_id, incarnation, self._transport.is_site(node_id), reports_health)
         self.departure.tell(node_id)
@@ -684,6 +696,10 @@ class Runtime:
     def members(self) -> frozenset[int]:
         """All members of the cluster."""
         return self.replica.core.configuration.ids()
+
+    def admission_of(self, node_id: int) -> Admission | None:
+        """The admission of a confined site, even a removed or suspended one, or None for a trusted node."""
+        return self._machine.admissions().get(node_id)
 
     def neighbours(self) -> frozenset[int]:
         """The other members that this node is meant to be connected to, whether or not they are online."""

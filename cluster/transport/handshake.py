@@ -4,6 +4,7 @@ The dialling node sends HELLO. The acceptor replies WELCOME with its own hello, 
 reasons are checked in this order:
 
 - secret: the dialler has not proved the cluster secret (secret.py).
+- admission: the certificate does not match the admission of a confined site (R21).
 - protocol (fatal): the protocol versions differ. Nothing after the version is read.
 - self: the node dialled its own address under another name.
 - cluster (fatal): the cluster ids differ, and neither cluster succeeded the other (cluster/core/lineage.py).
@@ -75,6 +76,7 @@ class Hello:
         level: the highest feature level that it supports (``features.py``).
         known_levels: the feature levels that it knows of, as (node id, level).
         hub_only: it is a site, which opens all of its connections.
+        site_key: the key of a confined site. The transport takes it from the certificate; no frame carries it.
     """
 
     node_id: int
@@ -92,6 +94,7 @@ class Hello:
     level: int = 0
     known_levels: tuple[tuple[int, int], ...] = ()
     hub_only: bool = False
+    site_key: str | None = None
 
     def to_frame(self, kind: int = HELLO, version: int = PROTOCOL_VERSION) -> list[Any]:
         """The frame that says it; `kind` is HELLO or WELCOME."""

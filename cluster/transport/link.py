@@ -118,6 +118,7 @@ class Link(asyncio.Protocol):
         dialled: this node opened it (else the other one did).
         addr: the address that was dialled.
         proof: the exchange that proves the cluster secret, if one has begun.
+        site: the node ID and the key in the other end's certificate, if that is a confined site's.
         was_admitted: the handshake has succeeded.
         node_id: the node at the other end, or -1 until the handshake has told.
         incarnation: the incarnation at the other end.
@@ -134,6 +135,7 @@ class Link(asyncio.Protocol):
         self.dialled = dialled
         self.addr = ""
         self.proof: Proof | None = None
+        self.site: tuple[int, str] | None = None
         self.was_admitted = False
         self.node_id = -1
         self.incarnation = 0

@@ -81,6 +81,10 @@ class Peer:
         """All connections that passed the handshake and are not closed."""
         return [*self.outgoing.values(), *self.incoming.values()]
 
+    def site_key(self) -> str | None:
+        """The key with which it has connected as a confined site."""
+        return next((link.site[1] for link in self.incoming.values() if link.site is not None), None)
+
     def add(self, link: Link) -> Link | None:
         """Take a connection in; the one that it replaces, if any, is returned."""
         side = self.outgoing if link.dialled else self.incoming

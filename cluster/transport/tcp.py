@@ -11,6 +11,7 @@ It runs in the listener's event loop and starts no threads. It guarantees:
    so its successor is admitted immediately.
 6. Data from an unknown client only closes that client's connection.
 7. If a secret is required, no hello is sent or read before the other side has proved it (secret.py).
+   A confined site proves its key by TLS instead.
 
 Up to `pool` bulk connections are opened on demand, and frames are queued until then. A frame's `lane` selects its bulk
 connection, so frames with the same lane stay in order.
@@ -46,6 +47,7 @@ from exdbsql.cluster.transport.network import Acceptor, Network
 from exdbsql.cluster.transport.peer import Peer
 from exdbsql.cluster.transport.secret import ANY_NODE, UNAUTHENTICATED_LIMIT, AcceptorProof, DiallerProof, Proof
 from exdbsql.cluster.transport.sockets import Sockets, is_local, remove_socket
+from exdbsql.cluster.transport.tls import site_of_peer
 from exdbsql.cluster.transport.wire import FRAME_LIMIT, HANDSHAKE_LIMIT, Frame, encode_frame
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, ProtocolError
@@ -83,6 +85,10 @@ class AdmissionPolicy(Protocol):
 
     def judge(self, hello: Hello) -> Refusal | None:
         """Return the refusal for a peer, or None to admit it."""
+        ...
+
+    def judge_key(self, node_id: int, site_key: str | None) -> Refusal | None:
+        """Return the refusal for a peer that has this key as a confined site, or that claims to be trusted."""
         ...
 
     def admitted(self, hello: Hello) -> None:
@@ -248,6 +254,18 @@ class TcpTransport:
             peer.wanted = False
             if not peer.links():
                 peer.stop_dialling()
+
+    def review_keys(self) -> None:
+        """Close the connections that the admissions no longer allow."""
+        for peer in list(self._peers.values()):
+            if peer.links() and self._acceptor.judge_key(peer.node_id, peer.site_key()) is not None:
+                self.disconnect(peer.node_id)
+
+    def disconnect(self, node_id: int) -> None:
+        """Close all connections with a node at once."""
+        peer = self._peer(node_id)
+        peer.drop_links()
+        self._mark_down(peer)
 
     def is_up(self, node_id: int) -> bool:
         """Whether frames go through to this node."""
@@ -430,7 +448,9 @@ class TcpTransport:
         """A connection is there; its handshake must be over within ``connectTimeout``."""
         link.set_buffers(self.parameters.socketSendBuf, self.parameters.socketRecvBuf)
         self._strangers[link] = None
-        if self._requires_secret:
+        if self.parameters.ssl_params is not None:
+            link.site = site_of_peer(link.transport.get_extra_info("ssl_object"))
+        if self._requires_secret and link.site is None:
             link.reader.limit = UNAUTHENTICATED_LIMIT
         refused = self._network.refusal(link.transport)
         if refused:
@@ -464,7 +484,9 @@ class TcpTransport:
             raise ProtocolError("a node sent a frame before its handshake was accepted")
         elif link.dialled:
             self._answered(link, frame)
-        elif frame[0] == AUTH:
+        elif link.site is not None and (refusal := self._acceptor.judge_key(*link.site)) is not None:
+            self._refuse(link, refusal, link.site[0])
+        elif frame[0] == AUTH and link.site is None:
             self._verify_secret(link, frame)
         elif not self._is_authorized(link, frame[0]):
             self._refuse_secret(link, "requires the cluster secret")
@@ -475,7 +497,7 @@ class TcpTransport:
 
     def _answer_discovery(self, link: Link, *, wants_definitions: bool) -> None:
         is_trusted = not self._requires_secret or (link.proof is not None and link.proof.is_complete)
-        definitions = self._owner.definitions() if wants_definitions and is_trusted else None
+        definitions = self._owner.definitions() if wants_definitions and (is_trusted or link.site) else None
         members = self._owner.members_frame()
         link.send_last(members if definitions is None else [*members, definitions])
 
@@ -536,7 +558,7 @@ class TcpTransport:
                 link.reader.limit = HANDSHAKE_LIMIT
 
     def _is_authorized(self, link: Link, kind: int) -> bool:
-        if not self._requires_secret:
+        if not self._requires_secret or link.site is not None:
             return True
         if link.proof is not None and link.proof.is_complete:
             return kind == DISCOVER or link.proof.target == self.node_id
@@ -604,6 +626,12 @@ class TcpTransport:
             self._refuse(link, refusal)
             return
         hello = read_hello(frame)
+        if link.site is not None:
+            if hello.node_id != link.site[0] or not hello.hub_only or hello.channel not in (CONTROL, *SITE_CHANNELS):
+                why = f"the certificate is valid only for node {link.site[0]} with hub_only"
+                self._refuse(link, Refusal("admission", why, refused_by=self.node_id), link.site[0])
+                return
+            hello = replace(hello, addr="", digests=(), lineage=(), known_levels=(), site_key=link.site[1])
         refusal = self._acceptor.judge(hello)
         if refusal is not None:
             self._refuse(link, refusal, hello.node_id)

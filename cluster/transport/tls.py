@@ -132,8 +132,19 @@ def _unusable(which: str, path: str, error: Exception) -> InvalidParameterError:
     return wrong(f"ssl_params.{which}", f"{path!r} cannot be used: {error}")
 
 
+def site_of_peer(tls: ssl.SSLObject | ssl.SSLSocket | None) -> tuple[int, str] | None:
+    """The node ID and the key of the other side, if its certificate is that of a confined site."""
+    if tls is None or not (certificate := tls.getpeercert(binary_form=True)):
+        return None
+    from exdbsql.schema.credentials.site_keys import site_of
+
+    return site_of(certificate)
+
+
 def refuse_chain(tls: ssl.SSLObject | ssl.SSLSocket | None, parameters: SslParameters) -> str:
-    """Why the certificates that the other side sent are refused by ``max_cert_list`` or ``verify_depth``, or ""."""
+    """Why the certificates that the other side sent are refused, or ""."""
+    if tls is not None and not tls.server_side and site_of_peer(tls) is not None:
+        return "it has the certificate of a confined site"
     if tls is None or not (parameters.max_cert_list or parameters.verify_depth):
         return ""
     chain = _chain(tls)

@@ -21,4 +21,6 @@ def level_4_forms(catalog: PrivateCatalog) -> list[str]:
     forms = [form for form, is_in in _TABLE_FORMS.items() if any(map(is_in, tables))]
     if any(source.scale is not None for table in catalog.altered.values() for source in table.mapping.sources):
         forms.append("a change to numeric in a LOCAL or DISTRIBUTED table")
+    if catalog.dictionary.access.admissions:
+        forms.append("a confined site")
     return forms

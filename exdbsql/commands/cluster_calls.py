@@ -7,7 +7,7 @@ write transactions.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -22,6 +22,9 @@ from exdbsql.engine.replication.missed_changes import replaced_warning, report_r
 from exdbsql.engine.replication.rejections import quarantine_warning
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import BusyError, ClusterError, NotClusterError, OperationalError
+from exdbsql.schema.model.access_actions import RemoveSite
+from exdbsql.schema.model.admissions import Admission
+from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.model.routine_lookup import written_name
 
 if TYPE_CHECKING:
@@ -145,9 +148,32 @@ class NodeCalls:
         return str(self._node.operator.force_go_on())
 
     def remove_node(self, node_id: int) -> None:
-        """Remove a permanently unavailable member."""
+        """Remove a permanently unavailable member, or shut out a confined site."""
         self._session.require_superuser("remove a node")
+        if self.replication.can_commit():
+            self.catch_up()  # another node may have admitted it just now
+        if node_id in self._database.engine.dictionary.access.admissions:
+            self._commit_admission("REMOVE NODE", RemoveSite(node_id))
         self._node.operator.remove_node(node_id)
+
+    def admit_site(self, wanted: Admission) -> None:
+        """Make a node a confined site of this cluster, or change its admission."""
+        from exdbsql.schema.credentials.site_keys import key_text, load_key
+
+        self._session.require_superuser("admit a site")
+        key = wanted.key and key_text(load_key(wanted.key))
+        self.catch_up()
+        self._node.operator.check_admission(wanted.node_id)
+        self._commit_admission("ADMIT SITE", wanted._replace(key=key, cluster_id=self._node.status().cluster))
+
+    def _commit_admission(self, what: str, action: Admission | RemoveSite) -> None:
+        if self.replication.is_detached:
+            raise ClusterError(f"a detached node cannot run {what}")
+        self._leave_transaction_for(what)
+        change = AccessChange("ALTER CLUSTER", action, role=self._session.settings.current_user)
+        with closing(self._database.open_session()) as own:  # the caller's transaction cannot undo it
+            own.autocommit = True
+            own.perform(lambda transaction: transaction.execute_ddl(change))
 
     def set_rank(self, node_id: int, rank: int) -> None:
         """Give a member another rank."""

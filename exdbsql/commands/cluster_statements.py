@@ -8,6 +8,7 @@
     ALTER CLUSTER JOIN 'id' [DISCARD ...]         move to the cluster that a restore or forced recovery has started
     ALTER CLUSTER STOP                            stop the cluster together with all active nodes
     ALTER CLUSTER REMOVE NODE 2                   remove a permanently unavailable member
+    ALTER CLUSTER ADMIT SITE 3 AS role ...        confine a site: [KEY '...'] [LOGINS (role, ...)] [RELAY]
     ALTER CLUSTER NODE 2 RANK 0                   change a member's rank
     ALTER CLUSTER UPGRADE                         activate this version's feature level, which is permanent
     ALTER CLUSTER FORCE RECOVERY                  continue from this node's data after losing the others
@@ -18,6 +19,7 @@ import re
 from exdbsql.commands.context import CommandSession
 from exdbsql.common.result import Answer, Shape
 from exdbsql.schema.lexer.tokens import TokenKind
+from exdbsql.schema.model.admissions import Admission
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.utility_reader import UtilityReader
 
@@ -28,6 +30,7 @@ STOP = "STOP"
 UPGRADE = "UPGRADE"
 FORCE_RECOVERY = "FORCE RECOVERY"
 REMOVE_NODE = "REMOVE NODE"
+ADMIT_SITE = "ADMIT SITE"
 SET_RANK = "NODE RANK"
 
 
@@ -40,6 +43,7 @@ class AlterCluster:
     node: int = 0
     rank: int = 0
     cluster_id: int = 0
+    admission: Admission | None = None
 
 
 def read_alter_cluster(reader: UtilityReader) -> AlterCluster:
@@ -63,14 +67,33 @@ def read_alter_cluster(reader: UtilityReader) -> AlterCluster:
         return AlterCluster(FORCE_RECOVERY)
     if reader.accept("remove", "node"):
         return AlterCluster(REMOVE_NODE, node=reader.integer("a node id"))
+    if reader.accept("admit", "site"):
+        return AlterCluster(ADMIT_SITE, admission=_read_admission(reader))
     if reader.accept("node"):
         node = reader.integer("a node id")
         reader.expect("rank")
         return AlterCluster(SET_RANK, node=node, rank=reader.integer("a rank"))
     raise reader.error(
-        expected="DETACH, ATTACH [DISCARD LOCAL CHANGES], JOIN, STOP, REMOVE NODE, NODE id RANK, UPGRADE "
+        expected="DETACH, ATTACH [DISCARD LOCAL CHANGES], JOIN, STOP, ADMIT SITE, REMOVE NODE, NODE id RANK, UPGRADE "
         "or FORCE RECOVERY"
     )
+
+
+def _read_admission(reader: UtilityReader) -> Admission:
+    node_id, key = reader.integer("a node id"), ""
+    reader.expect("as")
+    role = reader.name("a role name")
+    if reader.accept("key"):
+        if (token := reader.token()) is None or token.kind is not TokenKind.STRING or not token.value:
+            raise reader.error(expected="a public key in quotes")
+        key = reader.take().value
+    logins: list[str] = []
+    if reader.accept("logins"):
+        reader.expect("(")
+        while not logins or reader.accept(","):
+            logins.append(reader.name("a role name"))
+        reader.expect(")")
+    return Admission(node_id, key, role, tuple(dict.fromkeys(logins)), reader.accept("relay"))
 
 
 def _read_cluster_id(reader: UtilityReader) -> int:
@@ -105,6 +128,9 @@ def alter_cluster(session: CommandSession, statement: AlterCluster) -> Answer:
             calls.upgrade()
         case "REMOVE NODE":
             calls.remove_node(statement.node)
+        case "ADMIT SITE":
+            assert statement.admission is not None
+            calls.admit_site(statement.admission)
         case "NODE RANK":
             calls.set_rank(statement.node, statement.rank)
         case _:

@@ -291,6 +291,9 @@ class CommandDatabase(Protocol):
     replication: Replication | None
     backups: BackupSource
 
+    def open_session(self) -> Any:
+        """Open a session of the built-in superuser."""
+
     def rehearse(self, transaction: Transaction) -> None:
         """Build the tables and indexes of a transaction's DDL on all nodes, ahead of its commit."""
 

@@ -12,6 +12,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from exdbsql.schema.credentials.site_keys import SITE_URI, key_text
+
 AUTHORITY_DAYS: Final = 3650
 CLOCK_SKEW: Final = timedelta(hours=1)
 _COMMON_NAME_LIMIT: Final = 64
@@ -23,6 +25,11 @@ def new_key() -> str:
     return key.private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     ).decode()
+
+
+def public_key_of(key: str) -> str:
+    """The public part of a private key, as ALTER CLUSTER ADMIT SITE takes it."""
+    return key_text(_load_key(key).public_key())
 
 
 def expiry_of(certificate: str) -> datetime:
@@ -45,8 +52,10 @@ class Authority:
         expiry = datetime.now(UTC) + timedelta(days=AUTHORITY_DAYS)
         return cls(_sign(_builder(name, key, expiry, is_authority=True), name, key), pem)
 
-    def issue(self, hosts: Sequence[str], key: str, days: int) -> str:
+    def issue(self, hosts: Sequence[str], key: str, days: int, *, site: int | None = None) -> str:
         """A server and client certificate for host names or IP addresses. It expires no later than the authority.
+
+        With `site`, it identifies the confined site with that node ID.
 
         Raises:
             ValueError: a key or the authority's certificate cannot be used.
@@ -59,9 +68,12 @@ class Authority:
             raise ValueError("the authority's certificate has expired")
         expiry = min(now + timedelta(days=days), own.not_valid_after_utc)
         purposes = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
+        names = [*map(_alternative_name, hosts)]
+        if site is not None:
+            names.append(x509.UniformResourceIdentifier(f"{SITE_URI}{site}"))
         builder = (
             _builder(_name(hosts[0]), _load_key(key), expiry, is_authority=False)
-            .add_extension(x509.SubjectAlternativeName(map(_alternative_name, hosts)), critical=False)
+            .add_extension(x509.SubjectAlternativeName(names), critical=False)
             .add_extension(x509.ExtendedKeyUsage(purposes), critical=False)
         )
         return _sign(builder, own.subject, own_key)

@@ -294,6 +294,7 @@ class ClusterSection(_Section):
     secret_file: LocalPath | None = Field(default=None, min_length=1)
     secret_required: bool = True
     hub_only: bool = False
+    confined: bool = False
     election_timeout_ms: int = 1000
     stall_timeout_ms: int = 3000
 

@@ -41,6 +41,7 @@ from exdbsql.schema.model.access import (
     language_key,
     schema_key,
 )
+from exdbsql.schema.model.admissions import Admission
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
     DropExtension,
@@ -115,6 +116,10 @@ class _Changes(RoleChanges):
                 self._reassign(action)
             case actions.DropOwned():
                 self._drop_owned(action)
+            case Admission():
+                self.admit(action)
+            case actions.RemoveSite():
+                self.remove_site(action.node_id)
             case Access():
                 self.access = action
 

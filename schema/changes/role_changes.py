@@ -7,6 +7,7 @@ from exdbsql.schema.changes.policy_entries import policies_naming, with_policy_r
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model.access import ATTRIBUTES, PUBLIC, SUPERUSER, Acl, Grant, ObjectKey, Role, denied
 from exdbsql.schema.model.access_actions import ConfigureRole, DefineRole, DropRoles, GrantRoles, RenameRole
+from exdbsql.schema.model.admissions import Admission
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.persistent_map import PersistentMap
@@ -136,6 +137,10 @@ class RoleChanges:
             objects=access.objects.updated(
                 (key, Acl(named(a.owner), with_role_replaced(a.grants, old, new))) for key, a in self.lists_naming(old)
             ),
+            admissions=access.admissions.updated(
+                (one.node_id, one._replace(role=named(one.role), logins=tuple(map(named, one.logins))))
+                for one in self._admissions_naming(old)
+            ),
             defaults=PersistentMap(
                 (key._replace(role=named(key.role)), with_role_replaced(g, old, new))
                 for key, g in access.defaults.items()
@@ -168,6 +173,7 @@ class RoleChanges:
             if key.role == name or any(grant.grantee == name for grant in grants)
         ]
         found += [f"target of {policy}" for policy in policies_naming(self.dictionary, (name,))]
+        found += [f"admission of site {one.node_id}" for one in self._admissions_naming(name)]
         return sorted(found)
 
     def grant_roles(self, action: GrantRoles) -> None:
@@ -191,3 +197,36 @@ class RoleChanges:
             else:
                 del member_of[name]
             self._put(replace(access.roles[member], member_of=member_of))
+
+    def _admissions_naming(self, name: str) -> list[Admission]:
+        return [one for one in self.access.admissions.values() if name in one.roles]
+
+    def admit(self, wanted: Admission) -> None:
+        """ALTER CLUSTER ADMIT SITE. An empty key stands for the present one."""
+        access, site = self.access, wanted.node_id
+        for name in wanted.roles:
+            if access.role(name).superuser:
+                raise _not_admitted(site, f'role "{name}" is a superuser')
+        former = access.admissions.get(site, wanted)
+        if not (key := wanted.key or former.key):
+            raise _not_admitted(site, "its first admission needs KEY")
+        for other in access.admissions.values():
+            if key in other.removed_keys:
+                raise _not_admitted(site, f"the key was removed with node {other.node_id}, so it needs a new one")
+            if key == other.key and other.node_id != site:
+                raise _not_admitted(site, f"the key belongs to site {other.node_id}")
+            if other.node_id != site and (shared := set(other.logins).intersection(wanted.logins)):
+                raise _not_admitted(site, f'role "{min(shared)}" is a login of site {other.node_id}')
+        self._put_admission(wanted._replace(key=key, removed_keys=former.removed_keys))
+
+    def remove_site(self, node_id: int) -> None:
+        """Shut out the key of a confined site, and release its roles."""
+        if not (former := self.access.admissions[node_id]).removed:
+            self._put_admission(Admission(node_id, former.key, "", removed_keys=(*former.removed_keys, former.key)))
+
+    def _put_admission(self, admission: Admission) -> None:
+        self.access = replace(self.access, admissions=self.access.admissions.set(admission.node_id, admission))
+
+
+def _not_admitted(node_id: int, why: str) -> ProgrammingError:
+    return ProgrammingError(f"cannot admit site {node_id}: {why}", sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)

@@ -20,6 +20,7 @@ from exdbsql.schema.lexer.stored_names import (
     split_name,
     stored_name,
 )
+from exdbsql.schema.model.admissions import Admission, admission_from_wire, admission_to_wire
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.structures.persistent_map import PersistentMap, persistent
 
@@ -181,6 +182,7 @@ class Access:
         objects: the lists by object. An absent object belongs to SUPERUSER and has the initial list.
         defaults: the results of ALTER DEFAULT PRIVILEGES.
         view_options: pairs of a view and one of VIEW_OPTIONS that is on.
+        admissions: the confined sites by node ID. Every other node is trusted.
     """
 
     roles: PersistentMap[str, Role] = field(
@@ -190,10 +192,11 @@ class Access:
     defaults: PersistentMap[DefaultsKey, frozenset[Grant]] = field(default_factory=PersistentMap)
     next_role_id: int = 16384
     view_options: frozenset[tuple[str, str]] = frozenset()
+    admissions: PersistentMap[int, Admission] = field(default_factory=PersistentMap)
     _allowed_uses: set[object] = field(default_factory=set, init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:
-        for part in ("roles", "objects", "defaults"):
+        for part in ("roles", "objects", "defaults", "admissions"):
             object.__setattr__(self, part, persistent(getattr(self, part)))
 
     def role(self, name: str) -> Role:
@@ -284,7 +287,8 @@ def access_to_wire(access: Access) -> list[Any]:
     roles = [role_to_wire(role) for _, role in sorted(access.roles.items())]
     objects = sorted([*key, acl.owner, _lists(acl.grants)] for key, acl in access.objects.items())
     defaults = sorted([*key, _lists(grants)] for key, grants in access.defaults.items())
-    return [roles, objects, defaults, access.next_role_id, _lists(access.view_options)]
+    admissions = map(admission_to_wire, sorted(access.admissions.values()))
+    return [roles, objects, defaults, access.next_role_id, _lists(access.view_options), *admissions]
 
 
 def _lists(entries: Iterable[tuple[Any, ...]]) -> list[list[Any]]:
@@ -293,13 +297,14 @@ def _lists(entries: Iterable[tuple[Any, ...]]) -> list[list[Any]]:
 
 def access_from_wire(packed: Any) -> Access:
     """The inverse of `access_to_wire`. Malformed data raises TypeError or ValueError."""
-    roles, objects, defaults, next_role_id, view_options = packed
+    roles, objects, defaults, next_role_id, view_options, *admissions = packed
     return Access(
         PersistentMap((role.name, role) for role in map(role_from_wire, roles)),
         PersistentMap((ObjectKey(*key), Acl(owner, frozenset(map(Grant._make, of)))) for *key, owner, of in objects),
         PersistentMap((DefaultsKey(*key), frozenset(map(Grant._make, grants))) for *key, grants in defaults),
         int(next_role_id),
         frozenset(map(tuple, view_options)),
+        PersistentMap((one.node_id, one) for one in map(admission_from_wire, admissions)),
     )
 
 

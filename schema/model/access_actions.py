@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import Any, TypeAlias
 
 from exdbsql.schema.model.access import Access
+from exdbsql.schema.model.admissions import Admission
 from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
@@ -112,6 +113,13 @@ class DropOwned:
     cascade: bool
 
 
+@lazy_dataclass(frozen=True)
+class RemoveSite:
+    """The part of ALTER CLUSTER REMOVE NODE that shuts out a confined site."""
+
+    node_id: int
+
+
 AccessAction: TypeAlias = (
     GrantRoles
     | DefineRole
@@ -123,6 +131,8 @@ AccessAction: TypeAlias = (
     | SetOwner
     | ReassignOwned
     | DropOwned
+    | Admission
+    | RemoveSite
     | Access
 )
 """An Access value replaces all roles and privileges. A new cluster receives those of its start-up schema that way."""

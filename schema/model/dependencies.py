@@ -126,6 +126,8 @@ def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
         case "defaults":
             yield ("schema", key.schema) if bare_name(key.schema) else ("database", split_name(key.schema)[0])
             yield from _role_terms(key.role, value)
+        case "admissions":
+            yield from (("role", name) for name in value.roles)
         case "view_options":
             yield "name", key[0]
         case _ if part in OPTIONAL_PARTS:

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from exdbsql.schema.model import wire
 from exdbsql.schema.model.access import Acl, DefaultsKey, Grant, ObjectKey, role_from_wire, role_to_wire
+from exdbsql.schema.model.admissions import admission_from_wire, admission_to_wire
 from exdbsql.schema.model.extensions import Extension
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.routine_wire import definitions_to_wire, routines_from_wire, triggers_from_wire
@@ -22,6 +23,7 @@ def _grants(packed: Any) -> frozenset[Grant]:
 _KEYS: Final[dict[str, Callable[..., Any]]] = {
     "comments": CommentKey,
     "objects": ObjectKey,
+    "admissions": int,
     "defaults": DefaultsKey,
     "view_options": lambda view, option: (view, option),
     **{name: part.key for name, part in OPTIONAL_PARTS.items() if part.key is not str},
@@ -39,6 +41,7 @@ _TO_WIRE: Final[dict[str, Callable[[Any], Any]]] = {
     "triggers": definitions_to_wire,
     "extensions": list,
     "roles": role_to_wire,
+    "admissions": admission_to_wire,
     "objects": lambda acl: [acl.owner, sorted(map(list, acl.grants))],
     "defaults": lambda grants: sorted(map(list, grants)),
     "view_options": bool,
@@ -56,6 +59,7 @@ _FROM_WIRE: Final[dict[str, Callable[[Any], Any]]] = {
     "triggers": triggers_from_wire,
     "extensions": Extension._make,
     "roles": role_from_wire,
+    "admissions": admission_from_wire,
     "objects": lambda packed: Acl(packed[0], _grants(packed[1])),
     "defaults": _grants,
     "view_options": bool,
@@ -65,6 +69,8 @@ _FROM_WIRE: Final[dict[str, Callable[[Any], Any]]] = {
 
 def key_to_wire(part: str, key: Any) -> list[str]:
     """A key as a list of names."""
+    if part == "admissions":
+        return [str(key)]
     if part == "comments":
         return [key.kind, key.name, key.part]
     return list(key) if part in _KEYS else [key]

@@ -20,7 +20,7 @@ DEFINITION_PARTS: Final = (
     *("databases", "schemas", "types", "tables", "indexes", "sequences", "views", "comments"),
     *("routines", "triggers", "extensions", *OPTIONAL_PARTS),
 )
-ACCESS_PARTS: Final = ("roles", "objects", "defaults", "view_options")
+ACCESS_PARTS: Final = ("roles", "objects", "defaults", "view_options", "admissions")
 PARTS: Final = DEFINITION_PARTS + ACCESS_PARTS
 NO_PARTS: Final[tuple[Part, ...]] = (EMPTY_MAP,) * len(PARTS)
 _PARTS_OF: Final = attrgetter(*DEFINITION_PARTS, *(f"access.{part}" for part in ACCESS_PARTS))

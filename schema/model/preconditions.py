@@ -63,6 +63,7 @@ _NOUNS: Final = {
     "triggers": "the triggers of",
     "roles": "role",
     "members": "role",
+    "admissions": "the admission of site",
     "comments": "the comment on",
     "objects": "the privileges on",
     "defaults": "the default privileges of",

@@ -98,6 +98,7 @@ def test_the_optional_fields_that_level_1_lacks():
         "StorageSetting.on_conflict",
     }
     assert unknown == {
+        "Access.admissions",
         *storage,
         *("Table.partition_key", "Table.partition_of"),
         *locks,

@@ -6,7 +6,7 @@ import pytest
 
 import exdbsql as exdb
 from exdbsql.cluster.features import SUPPORTED_LEVEL
-from exdbsql.cluster.host.admission import Admission
+from exdbsql.cluster.host.admission import PeerAdmission
 from waiting import eventually
 
 from ..real_nodes import nodes
@@ -15,13 +15,13 @@ from ..real_nodes import nodes
 @pytest.fixture
 def announced(monkeypatch):
     """The levels that nodes announce instead of their own, by node id."""
-    levels, own_hello = {}, Admission.own_hello
+    levels, own_hello = {}, PeerAdmission.own_hello
 
     def hello(admission, channel):
         made = own_hello(admission, channel)
         return replace(made, level=levels[made.node_id], known_levels=()) if made.node_id in levels else made
 
-    monkeypatch.setattr(Admission, "own_hello", hello)
+    monkeypatch.setattr(PeerAdmission, "own_hello", hello)
     return levels
 
 

@@ -1,0 +1,49 @@
+"""The record that makes a node a confined site. It is replicated and stored with the roles."""
+
+from typing import Any, NamedTuple
+
+
+class Admission(NamedTuple):
+    """The result of ALTER CLUSTER ADMIT SITE. It is never deleted, so its node ID cannot become a trusted one.
+
+    Attributes:
+        key: the public key of the site's certificate, as base64 of its DER SubjectPublicKeyInfo.
+        role: the role as which the hub exchanges rows with the site. It is empty after a removal.
+        logins: the roles that can log in on the site.
+        relays: whether the site may send the changes of other origins.
+        cluster_id: the cluster that admitted it. In any other, such as a restored one, the site is *suspended*.
+        removed_keys: the keys that REMOVE NODE has shut out.
+    """
+
+    node_id: int
+    key: str
+    role: str
+    logins: tuple[str, ...] = ()
+    relays: bool = False
+    cluster_id: int = 0
+    removed_keys: tuple[str, ...] = ()
+
+    @property
+    def removed(self) -> bool:
+        """Whether REMOVE NODE has shut the site out."""
+        return self.key in self.removed_keys
+
+    @property
+    def roles(self) -> tuple[str, ...]:
+        """The roles on which the admission depends."""
+        return () if self.removed else (self.role, *self.logins)
+
+    def is_active(self, cluster_id: int) -> bool:
+        """Whether the site is neither removed nor suspended in this cluster."""
+        return self.cluster_id == cluster_id and not self.removed
+
+
+def admission_to_wire(admission: Admission) -> list[Any]:
+    """Convert to plain lists."""
+    return [list(value) if isinstance(value, tuple) else value for value in admission]
+
+
+def admission_from_wire(packed: Any) -> Admission:
+    """The inverse of `admission_to_wire`. Malformed data raises TypeError or ValueError."""
+    node_id, key, role, logins, relays, cluster_id, removed_keys = packed
+    return Admission(int(node_id), key, role, tuple(logins), bool(relays), int(cluster_id), tuple(removed_keys))
