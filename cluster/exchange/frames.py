@@ -107,7 +107,7 @@ def shipment_frame(operation: str, piece: TableShipment) -> tuple[Frame, int]:
     return made, max(count, len(packed) // BYTES_PER_ROW)
 
 
-def _shortened(column: Sequence[int]) -> Sequence[int]:
+def _shortened(column: Sequence[object]) -> Sequence[object]:
     return column[:1] if column.count(column[0]) == len(column) else column
 
 
@@ -367,7 +367,8 @@ def _changes(packed: bytes, by_column: bool, row_filter: str | None) -> ChangeCo
         raise ProtocolError("a change is malformed")
     if {len(origins), len(counters)} - {1, len(keys)} or set(map(type, origins + counters)) - {int}:
         raise ProtocolError("a change has no dot")
-    if len(lineages) not in (0, 1, len(keys)) or not all(type(one) is int and 0 <= one < 1 << 63 for one in lineages):
+    numbers = [one for one in lineages if type(one) is not bytes]  # The merge checks the totals of counters.
+    if len(lineages) not in (0, 1, len(keys)) or not all(type(one) is int and 0 <= one < 1 << 63 for one in numbers):
         raise ProtocolError("a lineage is malformed")
     untrack_nested(keys)  # a million UUID or jsonb values would cause long collections
     untrack_nested(rows)

@@ -10,6 +10,7 @@ from exdbsql.schema.model.table import Table
 _TABLE_FORMS: Final[dict[str, Callable[[Table], bool]]] = {
     "the strict_conflicts parameter of a table": lambda table: table.strict_conflicts,
     "the on_error parameter of a table": lambda table: table.on_error != "abort",
+    "the counters parameter of a table": lambda table: bool(table.counters),
     "a bpchar column that keeps its padding": lambda table: any(one.keeps_padding for one in table.columns),
 }
 """The test for each newer form of a table, by its name in messages."""

@@ -16,8 +16,7 @@ from exdbsql.engine.log.unapplied import cannot_apply
 from exdbsql.engine.mvcc.base.empty_stack import with_room
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
-from exdbsql.engine.mvcc.dots.version_vectors import DotRun
-from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
+from exdbsql.engine.mvcc.tables.commit_dots import StoreDots, dot_run
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import Changes, PreparedCommit, reserve
@@ -196,7 +195,7 @@ class Replay:
             if len(parts) == 1:
                 made.append((store, [(key_from_wire(key), tuple(dot)) for key, *dot in parts[0]]))
             else:
-                made.append((store, DotRun(parts[0], parts[1], dict(changes)[store], *parts[2:])))
+                made.append((store, dot_run(store, parts[0], parts[1], dict(changes)[store], *parts[2:])))
         return made
 
     def _publish(self, changes: Changes, dots: Sequence[Any]) -> None:

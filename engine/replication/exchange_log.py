@@ -129,7 +129,7 @@ class ExchangeLog:
     def _restore(self, pending: PreparedExchange, table_id: int, piece: Piece) -> Incoming:
         incoming = pending.incoming_for(self._database.tables_by_id[table_id])
         incoming.add(piece)
-        incoming.settled += piece.dots.count(SETTLED_HERE)
+        incoming.settled += sum(dot[:2] == SETTLED_HERE for dot in piece.dots if dot)
         pending.note_size(incoming, len(piece.rows), cost_of(piece.rows))
         if pending.should_spill(incoming, self._database.placement):
             run_steps(pending.spill(incoming, self._database.disk))

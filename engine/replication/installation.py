@@ -20,7 +20,7 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.garbage import Garbage
 from exdbsql.engine.mvcc.staged_batch import apply_spilled
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
+from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange, numbered
 from exdbsql.engine.txn.disk_faults import halting
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.knowledge import Knowledge
@@ -150,6 +150,6 @@ def _assign_dots(one: Incoming, keys: Sequence[Key], dots: Sequence[Any], new_do
         distributed.forget([key for key, dot in zip(keys, dots, strict=True) if dot is None])
         keys, dots = list(itertools.compress(keys, dots)), list(filter(None, dots))
     if one.settled:
-        dots = [next(new_dots) if dot == SETTLED_HERE else dot for dot in dots]
+        dots = [numbered(dot, new_dots) for dot in dots]
     distributed.note_arrivals(dots)
     distributed.assign(keys, dots)

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.placement.placement import Placement
 
 SETTLED_HERE: Final[Dot] = (-2, 1)
-"""Stands for the dot that a settled conflict gets when the outcome comes; no vector covers it."""
+"""Stands for the dot that a settled conflict gets when the outcome comes; no vector covers it. A tally may follow."""
 
 _OVERHEAD_BYTES: Final = 400
 """The memory for the dot, the reservation and the dict entries of an incoming row."""
@@ -163,10 +163,10 @@ class Incoming:
 
     def dots_for(self, origin: int) -> KeyDots:
         """All dots, with new ones of this node where it settled a conflict."""
-        if SETTLED_HERE not in self.dots.values():
+        if not self.settled:
             return sorted(self.dots.items(), key=itemgetter(1))
-        counter = itertools.count(self.next_dot(origin)[1])
-        made = [(key, (origin, next(counter)) if dot == SETTLED_HERE else dot) for key, dot in self.dots.items()]
+        new_dots = zip(itertools.repeat(origin), itertools.count(self.next_dot(origin)[1]))
+        made = [(key, numbered(dot, new_dots)) for key, dot in self.dots.items()]
         made.sort(key=itemgetter(1))
         return made
 
@@ -182,6 +182,13 @@ class Incoming:
     def staged_pieces(self) -> Iterator[list[Any]]:
         """Encode the rows as pieces: table id, keys, rows, and dots, with None for a vanished key."""
         return ([self.store.definition.id, *piece] for piece in self.pieces())
+
+
+def numbered(dot: Dot, new_dots: Iterator[Dot]) -> Dot:
+    """Replace SETTLED_HERE by the next new dot."""
+    if dot[:2] != SETTLED_HERE:
+        return dot
+    return next(new_dots) if len(dot) == 2 else (*next(new_dots)[:2], dot[2])
 
 
 def piece_from_wire(keys: Any, rows: Any, dots: Any) -> Piece:

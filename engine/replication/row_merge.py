@@ -17,6 +17,7 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
 8. A version that T has written and lost in a restore would supersede all that T has evicted since. It returns as a
    branch (mvcc/dots/version_vectors.py), so rule 7 applies to it.
 9. To discard a quarantined change, T's version wins against it with a new dot, as under ON CONFLICT KEEP TARGET.
+10. Versions of a row with counter columns are combined (counter_merge.py).
 
 Other commits run between the pieces. A decision to take a row stays valid because its key is reserved in the same step.
 A decision to skip one stays valid because T's knowledge only grows.
@@ -39,6 +40,7 @@ from exdbsql.engine.mvcc.dots.version_vectors import (
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication import due_changes, shipments
 from exdbsql.engine.replication.causality import Causality
+from exdbsql.engine.replication.counter_merge import CounterMerge
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
 from exdbsql.engine.replication.merge_target import MergeTarget
 from exdbsql.engine.replication.missed_changes import evicted_unheard
@@ -60,7 +62,7 @@ from exdbsql.schema.distribution.shipment import (
     TableShipment,
     columns_of,
 )
-from exdbsql.schema.errors import ConflictError, ProtocolError
+from exdbsql.schema.errors import ConflictError, DataError, ProtocolError
 from exdbsql.schema.model.conflict_policy import NEWEST_WINS
 from exdbsql.schema.threads.steps import BYTES_PER_ROW, Steps
 from exdbsql.schema.types.codec import is_identical
@@ -103,7 +105,9 @@ class RowMerge:
         self._source = source
         self._keep = keep
         self._resolver = Resolver(incoming.store.definition, keep)
-        self._newest_wins = incoming.store.definition.on_conflict == NEWEST_WINS
+        table = incoming.store.definition
+        self._counting = CounterMerge(table, self._resolver, self._log_conflict) if table.counters else None
+        self._newest_wins = table.on_conflict == NEWEST_WINS and not table.counters
         self._is_strict = incoming.store.definition.strict_conflicts
         self._has_level_3 = database.sends_keys or not database.in_cluster
         self._conflicts = conflicts
@@ -129,6 +133,8 @@ class RowMerge:
                 if self._filter is None:
                     incoming.floor = merged(incoming.floor, floor)
                 changes, self._present = changes[1:], self._pending.new_map()
+            if self._counting is None and bytes in map(type, columns_of(changes).lineages):
+                raise ProtocolError(f"received counter totals for table {self._store.name}, which has no counters")
             if self._present is not None:
                 self._present.update((change[0], None) for change in changes)
             count = self._pending.advance(len(changes))
@@ -197,6 +203,9 @@ class RowMerge:
                 continue
             if change[1] is not EXCLUDED:
                 remaining.append(change)
+            elif self._counting is not None:  # The row stays while the source may lack one of its totals.
+                if self._theirs.holds(mine, row):
+                    left[key] = mine
             elif self._theirs.supersedes(dot, None, mine, row):
                 if self._theirs.is_blind_write(dot, mine, row):
                     if self._is_strict and self._keep != KEEP_SOURCE:
@@ -234,7 +243,10 @@ class RowMerge:
         known = ours.knowledge.bound
         origin = origins[0]
         is_new_run = origins.count(origin) == len(origins) and min(counters) > known.get(origin, 0)
-        if is_new_run and not self._returns((origin, counters[0]), ours) and self._replaces(keys):
+        if self._counting is not None:
+            _check_dots(min(*origins, *counters))
+            keys = self._merge_counters(self._counting, changes, ours)
+        elif is_new_run and not self._returns((origin, counters[0]), ours) and self._replaces(keys):
             _check_dots(origin)
             self._target.add_run(changes)
             self._count += len(keys)
@@ -259,8 +271,11 @@ class RowMerge:
             self._log_conflict(
                 Version(change[1] or None, change[2:]), Version(row, (self._database.origin, 0)), DISCARD
             )
-            incoming.settled += mine != SETTLED_HERE
-        incoming.add(Piece(keys, rows, [SETTLED_HERE] * len(keys)))
+            incoming.settled += not mine or mine[:2] != SETTLED_HERE
+        dots = [SETTLED_HERE] * len(keys)
+        if self._counting is not None:
+            dots = list(map(self._counting.overruling, self._target.dots_of(keys), (one[2:] for one in changes)))
+        incoming.add(Piece(keys, rows, dots))
         self._target.reserve(keys)
         self._pending.note_size(incoming, len(rows), cost := cost_of(rows))
         return cost
@@ -311,6 +326,43 @@ class RowMerge:
         piece = Piece(*zip(*taken, strict=True))
         incoming.add(piece)
         return piece.keys
+
+    def _merge_counters(self, counting: CounterMerge, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
+        """Apply rule 10. Return the keys that get a new row or dot."""
+        incoming, taken, absent = self._incoming, [], []
+        own_dots = self._target.dots_of(changes.keys)
+        for key, row, dot, mine in zip(changes.keys, changes.rows, changes.dots(), own_dots, strict=True):
+            if mine is None and ours.has_seen(dot, row):
+                absent.append(dot)
+                continue
+            theirs = Version(row, dot)
+            if mine is None or (self._may_miss_delete(mine) and counting.are_unrelated(mine, dot)):
+                made = counting.taken(theirs)
+            elif joined := counting.merged(Version(self._target.row_of(key), mine), theirs, ours, self._theirs):
+                made = joined
+            else:
+                self._conflicts.add(self._store, key, self._source, mine[:2], dot, is_blind_write=False)
+                continue
+            was_settled = mine is not None and mine[:2] == SETTLED_HERE
+            if (new := (*(SETTLED_HERE if was_settled else made.dot)[:2], made.tally.to_bytes())) != mine:
+                incoming.settled += made.dot == SETTLED_HERE and not was_settled
+                incoming.size += len(new[2])
+                try:
+                    taken.append((key, made.row and counting.counters.with_values(made.row, made.tally), new))
+                except DataError as error:
+                    error.detail = f"The changes of {constraints.key_text(self._store, key)} add up to that value."
+                    self._pending.rejections.add(self._store, key, error)
+                    taken.append((key, made.row, new))  # The next attempt omits it.
+        if self._filter is None:
+            self._note_evicted(DotSet.of(absent) - ours.knowledge.received)
+        if taken:
+            incoming.add(Piece(*zip(*taken, strict=True)))
+        self._count += len(taken)
+        return [key for key, _, _ in taken]
+
+    def _may_miss_delete(self, mine: Dot) -> bool:
+        """Whether the source may have deleted this version, and has removed the tombstone."""
+        return self._present is not None and mine in self._theirs.knowledge.held
 
     def _settle(
         self,

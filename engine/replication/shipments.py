@@ -17,9 +17,9 @@ from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all, node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.pieces import piece_rows, read_slices
 from exdbsql.engine.txn.reads import Reads
-from exdbsql.schema.distribution.dot_set import DotSet
+from exdbsql.schema.distribution.dot_set import DotSet, Lineage
 from exdbsql.schema.distribution.knowledge import Bookmark, Knowledge, merged
-from exdbsql.schema.distribution.shipment import EXCLUDED, Change, ChangeColumns, RowFilter, TableShipment
+from exdbsql.schema.distribution.shipment import EXCLUDED, Change, ChangeColumns, RowFilter, TableShipment, columns_of
 from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -41,6 +41,8 @@ def form_of(store: StoredTable, dictionary: Dictionary) -> str:
         form += f" {policy.rule} {policy.column and store.definition.column_index(policy.column)}"
     if store.definition.strict_conflicts:
         form += " strict"
+    for name in store.definition.counters:
+        form += f" +{store.definition.column_index(name)}"
     return form if layout is None or len(layout.revisions) == 1 else f"{form} {layout.revisions[-1]}"
 
 
@@ -87,6 +89,8 @@ class Selection:
             return [change for change in changes if matches_key(change[0])]
         rows = [row if row is None or matches(row) else EXCLUDED for row in changes.rows]
         changes = replace(changes, rows=rows)
+        if self.store.definition.counters:  # The totals would reveal the values of an excluded row.
+            changes = columns_of([change[:4] if change[1] is EXCLUDED else change for change in changes])
         return [change for change in changes if change[1] is not EXCLUDED] if self.omits_excluded else changes
 
 
@@ -137,13 +141,13 @@ def _blocks_in_gaps(dots: Dots, wanted: DotSet) -> Iterator[tuple[int, Block]]:
     )
 
 
-def _columns(blocks: Iterator[tuple[int, Block]]) -> Iterator[tuple[list[Key], list[int], list[int], list[int]]]:
+def _columns(blocks: Iterator[tuple[int, Block]]) -> Iterator[tuple[list[Key], list[int], list[int], list[Lineage]]]:
     """Regroup blocks into pieces of keys, origins, counters and lineages."""
     size = piece_rows()
     keys: list[Key] = []
     origins: list[int] = []
     counters: list[int] = []
-    lineages: list[int] = []
+    lineages: list[Lineage] = []
     for origin, block in blocks:
         keys += block.values()
         origins += [origin] * len(block)

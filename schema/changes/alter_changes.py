@@ -30,6 +30,7 @@ from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.conflict_policy import NO_POLICY
+from exdbsql.schema.model.counters import check_new_type, fixed_counters
 from exdbsql.schema.model.ddl_actions import (
     AddColumn,
     AddConstraint,
@@ -97,6 +98,8 @@ def _with_actions(dictionary: Dictionary, stmt: AlterTable) -> Dictionary:
 def with_table(dictionary: Dictionary, table: Table, **parts: Any) -> Dictionary:
     """The dictionary with the table of that name replaced, its rules checked, unnamed constraints named."""
     old = dictionary.tables[table.name]
+    if old.counters and old.primary_key and not table.primary_key:
+        raise fixed_counters("drop the primary key of a table with counters")
     own = {table.name, *(key.name for key in old.unique_keys)}
     sequences = parts.get("sequences", dictionary.sequences)
     taken = TakenNames(dictionary.relation_names(), sequences, freed=own)
@@ -168,6 +171,8 @@ def _drop_column(dictionary: Dictionary, table: Table, action: DropColumn) -> Di
     if action.if_exists and not table.has_column(name):
         return dictionary
     column_of(table, name)
+    if name in table.counters:
+        raise fixed_counters(f'drop counter column "{name}"')
     if table.on_conflict.column == name and not action.cascade:
         line = f"parameter on_conflict of table {table.name} depends on column {name}"
         raise in_use(f"column {name} of table {table.name}", [line])
@@ -232,6 +237,8 @@ def _set_storage(dictionary: Dictionary, table: Table, action: StorageSetting) -
     if action.index is not None and action.index not in indexes:
         message = f'index "{action.index}" for table "{table.name}" does not exist'
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT, hint=did_you_mean(action.index, indexes))
+    if action.counters not in (None, table.counters):
+        raise fixed_counters("change the counters of a table")
     made = replace(table, storage=action.storage or table.storage, on_conflict=action.on_conflict or table.on_conflict)
     made = replace(made, on_error=action.on_error or table.on_error)
     if action.strict_conflicts is not None:
@@ -297,6 +304,8 @@ def _retyped_column(dictionary: Dictionary, table: Table, action: SetType) -> Co
     if column.identity is not None and not action.type.is_integer:
         message = "identity column type must be smallint, integer, or bigint"
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+    if action.name in table.counters:
+        check_new_type(column, action)
     if action.using is not None:
         check_expression(action.using, table.name, table.column_names, "transform expressions")
     return replace(column, type=action.type, domain=action.domain, collation=action.collation)

@@ -94,6 +94,7 @@ def _renamed(table: Table, old: str, new: str) -> Table:
         and table.partition_key.rewritten(
             lambda text: _text(text, old, new), lambda name: new if name == old else name
         ),
+        counters=_swapped(table.counters, old, new),
         on_conflict=replace(table.on_conflict, column=new) if table.on_conflict.column == old else table.on_conflict,
         checks=tuple(replace(check, expression=_text(check.expression, old, new)) for check in table.checks),
         foreign_keys=tuple(

@@ -10,13 +10,14 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model.conflict_policy import NO_POLICY, not_distributed, parse_policy
+from exdbsql.schema.model.counters import parse_counters
 from exdbsql.schema.model.ddl_actions import StorageSetting
 from exdbsql.schema.model.table import ErrorAction, StorageOption
 from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.utility_reader import UtilityReader
 
-_STORED: Final = ("storage", "on_conflict", "strict_conflicts", "on_error")
+_STORED: Final = ("storage", "on_conflict", "strict_conflicts", "on_error", "counters")
 _PARAMETERS: Final = (
     "fillfactor", "toast_tuple_target", "parallel_workers", "user_catalog_table", "log_autovacuum_min_duration", "oids",
     "deduplicate_items", "buffering", "fastupdate", "gin_pending_list_limit", "pages_per_range", "autosummarize",
@@ -41,7 +42,7 @@ def _read_parameter(reader: UtilityReader, any_name: bool, further: tuple[str, .
         if (following := reader.token()) is None or following.kind in (TokenKind.SYMBOL, TokenKind.PARAMETER):
             raise reader.error(expected="a value")
         value = sign + reader.take().value
-    if name != "on_conflict":  # it can contain a quoted name
+    if name not in ("on_conflict", "counters"):  # they can contain a quoted name
         value = value.lower()
     if name == "oids" and value not in ("false", "off", "0"):
         raise reader.unsupported("WITH OIDS", at=token)
@@ -62,7 +63,10 @@ def read_table_parameters(reader: UtilityReader) -> StorageSetting:
         on_error = _choice(found, "on_error", ErrorAction, '"abort" and "quarantine"')
         policy = parse_policy(found["on_conflict"]) if "on_conflict" in found else None
         is_strict = _boolean("strict_conflicts", found["strict_conflicts"]) if "strict_conflicts" in found else None
-    return StorageSetting(storage=storage, on_conflict=policy, strict_conflicts=is_strict, on_error=on_error)
+        counters = parse_counters(found["counters"]) if "counters" in found else None
+    return StorageSetting(
+        storage=storage, on_conflict=policy, strict_conflicts=is_strict, on_error=on_error, counters=counters
+    )
 
 
 def _choice(found: dict[str, str], name: str, choices: object, listed: str) -> Any:
@@ -95,6 +99,8 @@ def accept_view_parameters(reader: UtilityReader) -> StorageOption:
         raise not_distributed("strict_conflicts")
     if parameters.on_error is not None:
         raise not_distributed("on_error")
+    if parameters.counters:
+        raise not_distributed("counters")
     return parameters.storage or "auto"
 
 
@@ -183,6 +189,7 @@ def read_table_setting(reader: UtilityReader) -> StorageSetting | None:
                 on_conflict=policy,
                 strict_conflicts=False if "strict_conflicts" in names else None,
                 on_error="abort" if "on_error" in names else None,
+                counters=() if "counters" in names else None,
             )
     fixed = (
         "set logged", "set unlogged", "set without cluster", "set without oids", "set access method heap",

@@ -100,6 +100,7 @@ def read_create_table(reader: UtilityReader, create: Token) -> CreateTable | Non
         on_conflict=parameters.on_conflict or NO_POLICY,
         strict_conflicts=bool(parameters.strict_conflicts),
         on_error=parameters.on_error or "abort",
+        counters=parameters.counters or (),
         partition_key=key,
     )
     if on_commit is not None:
@@ -152,6 +153,7 @@ def _read_options(
             on_conflict=later.on_conflict or parameters.on_conflict,
             strict_conflicts=parameters.strict_conflicts if later.strict_conflicts is None else later.strict_conflicts,
             on_error=later.on_error or parameters.on_error,
+            counters=later.counters or parameters.counters,
         )
     _refuse_options(reader)
     token = reader.token()

@@ -8,8 +8,11 @@ from typing import Final, TypeAlias
 
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
-Dot: TypeAlias = tuple[int, int] | tuple[int, int, int]
-"""Origin and counter. The dot of a row may add its lineage (R10 in docs/consensus.md), which a set ignores."""
+Lineage: TypeAlias = int | bytes
+"""See R10 in docs/consensus.md. The lineage of a row with counter columns is its packed tally."""
+
+Dot: TypeAlias = tuple[int, int] | tuple[int, int, Lineage]
+"""Origin and counter. The dot of a row may add its lineage, which a set ignores."""
 
 Edges: TypeAlias = tuple[int, ...]
 """Ascending bounds of ranges: (0, 4, 6, 9) stands for the counters 1 to 4 and 7 to 9."""

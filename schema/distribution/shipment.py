@@ -5,11 +5,11 @@ from dataclasses import field
 from enum import IntEnum
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
-from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.dot_set import Dot, Lineage
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
-Change: TypeAlias = tuple[Any, Any, int, int] | tuple[Any, Any, int, int, int]
+Change: TypeAlias = tuple[Any, Any, int, int] | tuple[Any, Any, int, int, Lineage]
 """The key, the row or None for a tombstone, and the fields of the dot."""
 
 Condition: TypeAlias = Callable[[Any], bool]
@@ -57,7 +57,7 @@ class ChangeColumns(Sequence[Change]):
     rows: Sequence[Any]
     origins: Sequence[int]
     counters: Sequence[int]
-    lineages: Sequence[int] = ()
+    lineages: Sequence[Lineage] = ()
 
     def dots(self) -> list[Dot]:
         """Return the dot of each change."""

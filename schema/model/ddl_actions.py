@@ -180,7 +180,7 @@ class DropIdentity:
 class StorageSetting:
     """An action such as ``SET STORAGE`` or ``CLUSTER ON``. The column or index must exist.
 
-    Only `storage`, `on_conflict`, `strict_conflicts` and `on_error` have an effect.
+    Only the table parameters, from `storage` on, have an effect.
     """
 
     column: str | None = None
@@ -189,6 +189,7 @@ class StorageSetting:
     on_conflict: ConflictPolicy | None = None
     strict_conflicts: bool | None = None
     on_error: ErrorAction | None = None
+    counters: tuple[str, ...] | None = None
 
 
 @lazy_dataclass(frozen=True)

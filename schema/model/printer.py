@@ -55,7 +55,9 @@ def create_table_sql(table: Table, indexes: Iterable[IndexDef] = (), sequences: 
     indexes = list(indexes)
     lines += [_named_exclusion(index) for index in indexes if index.exclusion]
     body = ",\n    ".join(lines)
-    parameters = storage_clause(table.storage, table.on_conflict, table.strict_conflicts, table.on_error)
+    parameters = storage_clause(
+        table.storage, table.on_conflict, table.strict_conflicts, table.on_error, table.counters
+    )
     if table.partition_key is not None:
         parameters = f" PARTITION BY {key_sql(table.partition_key)}{parameters}"
     statements = [f"CREATE {kind}TABLE {quote_name(table.name)} (\n    {body}\n){parameters}{ending};"]
@@ -79,6 +81,7 @@ def storage_clause(
     on_conflict: ConflictPolicy = NO_POLICY,
     strict_conflicts: bool = False,
     on_error: ErrorAction = "abort",
+    counters: tuple[str, ...] = (),
 ) -> str:
     """The WITH clause of a table's parameters, after a space. The defaults have none."""
     parameters = [] if storage == "auto" else [f"storage = {storage}"]
@@ -88,6 +91,8 @@ def storage_clause(
         parameters.append("strict_conflicts = true")
     if on_error != "abort":
         parameters.append(f"on_error = {quote_text(on_error)}")
+    if counters:
+        parameters.append(f"counters = {quote_text(', '.join(map(quote_name, counters)))}")
     return f" WITH ({', '.join(parameters)})" if parameters else ""
 
 

@@ -283,6 +283,7 @@ class Table:
         on_conflict: how an exchange resolves the conflicts of a DISTRIBUTED table.
         strict_conflicts: whether writes to evicted keys, and concurrent changes with equal rows, are conflicts.
         on_error: what an exchange does with a row that breaks a constraint.
+        counters: the columns whose concurrent changes add up.
         partition_key: of a partitioned table, which has no rows of its own.
         partition_of: the parent and the bound of a partition.
     """
@@ -305,6 +306,7 @@ class Table:
     partition_of: PartitionOf | None = None
     strict_conflicts: bool = False
     on_error: ErrorAction = "abort"
+    counters: tuple[str, ...] = ()
 
     @property
     def is_in_partition_tree(self) -> bool:
@@ -313,8 +315,8 @@ class Table:
 
     @property
     def has_parameters(self) -> bool:
-        """Whether `storage`, `on_conflict`, `strict_conflicts` or `on_error` is set."""
-        return (
+        """Whether its definition has a WITH clause."""
+        return bool(self.counters) or (
             self.storage != "auto" or self.on_conflict != NO_POLICY or self.strict_conflicts or self.on_error != "abort"
         )
 

@@ -12,6 +12,7 @@ from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import check_name, combined_name, did_you_mean
 from exdbsql.schema.lexer.stored_names import SEPARATOR, bare_name, sibling_name
 from exdbsql.schema.model.conflict_policy import NO_POLICY, not_distributed
+from exdbsql.schema.model.counters import check_counters, refuse_counters
 from exdbsql.schema.model.expressions import called_function, check_expression, referenced_columns
 from exdbsql.schema.model.extensions import is_member_call
 from exdbsql.schema.model.relation_names import TakenNames
@@ -92,6 +93,7 @@ def complete_table(table: Table, taken: Container[str]) -> Table:
     for key in table.unique_keys:
         _check_key(key.columns, types)
     _check_policy(table)
+    check_counters(table)
     primary = table.declared_primary_key.columns if table.declared_primary_key else ()
     columns = tuple(replace(c, not_null=True) if c.name in primary and not c.not_null else c for c in table.columns)
     return _name_constraints(replace(table, columns=columns), taken)
@@ -135,6 +137,9 @@ def complete_index(index: IndexDef, table: Table, taken: Container[str]) -> Inde
             raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN, hint=did_you_mean(name, types))
     for text, place in index_expressions(index):
         check_expression(text, table.name, table.column_names, place)
+    if table.counters and (index.unique or index.exclusion):
+        for columns in (names, *(referenced_columns(text) for text, _ in index_expressions(index))):
+            refuse_counters(table, columns, "a key")
     if not index.name:
         suffix = "excl" if index.exclusion else "idx"
         return replace(index, name=combined_name(index.table, map(_part_name, index.columns), suffix, taken))

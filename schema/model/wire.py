@@ -46,7 +46,8 @@ def table_to_wire(table: Table) -> list[Any]:
 
     The last fields are omitted where they have their defaults.
     """
-    is_long = table.is_in_partition_tree or table.strict_conflicts or table.on_error != "abort"
+    rules = (table.on_error, *table.counters) if table.counters or table.on_error != "abort" else ()
+    is_long = table.is_in_partition_tree or table.strict_conflicts or bool(rules)
     is_plain = table.enforces_references and not (table.has_parameters or is_long)
     return [
         table.id,
@@ -62,7 +63,7 @@ def table_to_wire(table: Table) -> list[Any]:
         *((table.storage,) if table.has_parameters or is_long else ()),
         *([None] * is_long if table.on_conflict == NO_POLICY else (str(table.on_conflict),)),
         *(partitioning_to_wire((table.partition_key, table.partition_of)) if is_long else ()),
-        *([True] * table.strict_conflicts if table.on_error == "abort" else (table.strict_conflicts, table.on_error)),
+        *((table.strict_conflicts, *rules) if table.strict_conflicts or rules else ()),
     ]
 
 
@@ -114,6 +115,7 @@ def table_for_released_clients(table: Table) -> Table:
         on_conflict=NO_POLICY,
         strict_conflicts=False,
         on_error="abort",
+        counters=(),
         partition_key=None,
         partition_of=None,
     )
@@ -166,6 +168,7 @@ def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
         partition_of=partition_of_from_wire(options[4]) if options[3:] else None,
         strict_conflicts=any(options[5:6]),
         on_error=options[6] if options[6:] else "abort",
+        counters=tuple(map(_text, options[7:])),
     )
 
 

@@ -92,6 +92,8 @@ def test_the_optional_fields_that_level_1_lacks():
         "Table.strict_conflicts",
         "StorageSetting.storage",
         "StorageSetting.strict_conflicts",
+        "Table.counters",
+        "StorageSetting.counters",
         "Table.on_error",
         "StorageSetting.on_error",
         "Table.on_conflict",

@@ -20,6 +20,8 @@ EVICTED: Final = "evicted"
 """The rule of a row that was replaced by a change of another version, on a node that may have evicted the row."""
 DISCARD: Final = "discard"
 """The rule of a quarantined change that a statement has discarded."""
+DELETE: Final = "delete"
+"""The rule of a row whose counters were changed while another node deleted it."""
 MERGE: Final = "merge"
 """The rule of concurrent changes that gave equal rows."""
 

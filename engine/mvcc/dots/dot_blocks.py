@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from typing import TypeAlias
 
 from exdbsql.engine.mvcc.base.versions import Key
-from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.dot_set import Dot, Lineage
 
 Block: TypeAlias = dict[int, Key]
 """Keys by counter."""
@@ -15,7 +15,7 @@ class LineageBlock(Block):
 
     __slots__ = ("lineages",)
 
-    def __init__(self, keys: Block, lineages: dict[int, int]) -> None:
+    def __init__(self, keys: Block, lineages: dict[int, Lineage]) -> None:
         super().__init__(keys)
         self.lineages = lineages
 
@@ -23,7 +23,7 @@ class LineageBlock(Block):
         return LineageBlock(self, self.lineages.copy())
 
 
-def lineages_in(block: Block) -> dict[int, int]:
+def lineages_in(block: Block) -> dict[int, Lineage]:
     """Return the lineages of a block by counter."""
     return block.lineages if type(block) is LineageBlock else {}
 

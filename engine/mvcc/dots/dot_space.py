@@ -23,7 +23,7 @@ from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.dots.counter_ranges import LAST_COUNTER, CounterRanges, split_at
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, with_lineages
 from exdbsql.engine.mvcc.dots.dot_storage import DotStorage
-from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.dot_set import Dot, Lineage
 from exdbsql.schema.types.codec import pack, unpack
 from exdbsql.schema.types.key_encoding import encode_key
 
@@ -79,7 +79,7 @@ class DotSpace(Mapping[Key, Dot], DotStorage):
         pairs: dict[bytes, bytes | None] = dict.fromkeys(filter(None, self.space.get_many(encoded)))
         added, removed = _by_origin(filter(None, dots)), _by_origin(map(_DOT.unpack_from, pairs))
         counts = self._counts_after(added, removed)
-        packed = [dot and (_DOT if len(dot) == 2 else _WITH_LINEAGE).pack(*dot) for dot in dots]
+        packed = [dot and (_DOT.pack(*dot) if len(dot) == 2 else _packed_with_lineage(*dot)) for dot in dots]
         pairs.update((dot, pack(key)) for key, dot in zip(keys, packed, strict=True) if dot)
         pairs.update(zip(encoded, packed, strict=True))
         self._unfinished = pairs, counts
@@ -170,7 +170,13 @@ def keyed_dots(dots: Sequence[bytes], keys: Sequence[bytes]) -> list[tuple[Any, 
     return [(_key(key), *_dot(dot)) for dot, key in zip(dots, keys, strict=True)]
 
 
+def _packed_with_lineage(origin: int, counter: int, lineage: Lineage) -> bytes:
+    return _DOT.pack(origin, counter) + (lineage if isinstance(lineage, bytes) else lineage.to_bytes(8))
+
+
 def _dot(data: bytes) -> Dot:
+    if len(data) > _WITH_LINEAGE.size:
+        return *_DOT.unpack_from(data), data[_DOT.size :]
     return (_DOT if len(data) == _DOT.size else _WITH_LINEAGE).unpack(data)
 
 

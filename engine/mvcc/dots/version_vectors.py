@@ -9,6 +9,7 @@ A node that has evicted rows cannot tell whether an inserted key is new. The dot
 new *lineage*, which later changes of the row inherit. A receiver thus tells them from changes of the evicted row.
 Nor can that node tell whether a received version descends from an evicted one. A change of it begins a *branch*: a
 lineage that encodes the received dot. Branches are even numbers, and the lineages of inserts are odd.
+In a table with counter columns, the third field has the totals instead (:mod:`.tallies`).
 
 A store in memory or on disk (:mod:`.dot_storage`) finds the dot of a key, and the keys that a vector does not cover.
 
@@ -34,6 +35,7 @@ from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, dots_in
 from exdbsql.engine.mvcc.dots.dot_storage import DotStorage
 from exdbsql.engine.mvcc.dots.memory_dots import MemoryDots
+from exdbsql.engine.mvcc.dots.tallies import Counters
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.knowledge import Knowledge, merged
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -73,19 +75,19 @@ def is_resolution(dot: Dot) -> bool:
 
 def is_other_lineage(dot: Dot, earlier: Dot) -> bool:
     """Whether a version has a lineage, and that does not show that it descends from an earlier version."""
-    if len(dot) == 2 or dot[2:] == earlier[2:]:
+    if len(dot) == 2 or isinstance(dot[2], bytes) or dot[2:] == earlier[2:]:
         return False
     return not (is_branch(dot) and 0 <= dot[2] - branch_from(earlier) < _BRANCH_REACH)
 
 
 def is_branch(dot: Dot) -> bool:
     """Whether the lineage of a dot began at a received version, and not with an insert."""
-    return len(dot) == 3 and dot[2] % 2 == 0
+    return len(dot) == 3 and isinstance(dot[2], int) and dot[2] % 2 == 0
 
 
 def branch_from(base: Dot) -> int:
     """The branch of a received version. It grows with the counter, so it also identifies the origin's earlier ones."""
-    return 2 + 2 * ((_hash(base[0], base[2] if len(base) == 3 else 0) + base[1]) % (1 << 61))
+    return 2 + 2 * ((_hash(base[0], int(base[2]) if len(base) == 3 else 0) + base[1]) % (1 << 61))
 
 
 def _hash(origin: int, number: int) -> int:
@@ -134,12 +136,15 @@ class DotRun:
 
     The deletion of a key without a dot leaves its number unused, because that row came and went within the transaction.
     The insert of such a key gets `lineage`, if that is odd. With 0, no change begins a branch either.
+    In a table with `counters`, `edits` has a byte for each write, which tells whether it is an edit.
     """
 
     origin: int
     first: int
     writes: Mapping[Key, Row | None]
     lineage: int = 0
+    counters: Counters | None = None
+    edits: bytes = b""
 
 
 class _Table(Protocol):
@@ -234,6 +239,11 @@ class Dots:
             yield from made
             return
         numbered = enumerate(made.writes.items(), made.first)
+        if made.counters is not None:
+            for (counter, (key, row)), is_edit in zip(numbered, made.edits, strict=True):
+                if (former := self.get(key)) or row:
+                    yield key, made.counters.next_dot(made.origin, counter, former, row, bool(is_edit))
+            return
         while batch := [
             (counter, key, row is not None) for counter, (key, row) in islice(numbered, 1 << memory_dots.BLOCK_BITS)
         ]:

@@ -5,6 +5,7 @@ from typing import TypeAlias
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots import version_vectors
+from exdbsql.engine.mvcc.dots.tallies import Counters
 from exdbsql.engine.mvcc.dots.version_vectors import DotRun, KeyDots, commit_lineage
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.distribution.hybrid_clock import next_counter
@@ -30,13 +31,27 @@ def new_dots(
         if dots._knowledge.evicted and has_lineages():
             lineage = commit_lineage(origin, counter, store.key_of is not None)
         if not isinstance(writes, dict):  # they have spilled
-            made.append((store, DotRun(origin, counter + 1, writes, lineage)))
+            made.append((store, dot_run(store, origin, counter + 1, writes, lineage)))
             continue
         keyed: KeyDots = []
+        counters = Counters(store.definition) if store.definition.counters else None
         for (key, row), former in zip(writes.items(), dots.get_many(list(writes)), strict=True):
             if row is None and store.newest(key) is None:
                 continue  # came and went within the transaction
             counter += 1
-            keyed.append((key, version_vectors.next_dot(origin, counter, former, lineage)))
+            if counters is None:
+                dot = version_vectors.next_dot(origin, counter, former, lineage)
+            else:
+                dot = counters.next_dot(origin, counter, former, row, counters.is_edit(store.newest(key), row))
+            keyed.append((key, dot))
         made.append((store, keyed))
     return made
+
+
+def dot_run(store: StoredTable, origin: int, first: int, writes: Mapping[Key, Row | None], lineage: int = 0) -> DotRun:
+    """Return the dots of a large commit. Ask before its writes are applied."""
+    if not store.definition.counters:
+        return DotRun(origin, first, writes, lineage)
+    counters = Counters(store.definition)
+    edits = bytes(counters.is_edit(store.newest(key), row) for key, row in writes.items())
+    return DotRun(origin, first, writes, counters=counters, edits=edits)

@@ -33,8 +33,8 @@ class LateDots:
         self._is_assigning = False
 
     def record(self, dots: Dots, made: KeyDots | DotRun) -> None:
-        """Like `Dots.record`."""
-        if not (isinstance(made, DotRun) and (self.committers or self.runs)):
+        """Like `Dots.record`. The totals of counters cannot wait, because the next commit adds to them."""
+        if not (isinstance(made, DotRun) and made.counters is None and (self.committers or self.runs)):
             dots.record(made)
         elif used := self._used_counters(dots, made):
             self.runs.append((dots, made, dict(dots.vector)))

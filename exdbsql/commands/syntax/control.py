@@ -577,6 +577,8 @@ def _create_table_as(reader: UtilityReader) -> Control | None:
         elif not reader.accept("with", "data"):
             reader.take()
             end = reader.end
+    if parameters.counters:
+        raise reader.unsupported("the parameter counters in CREATE TABLE AS")
     kind_word = "" if kind is None or is_temporary else kind.value.upper()
     name = name.removeprefix(f"{TEMPORARY_SCHEMA}.")
     query = reader.slice(start, end)

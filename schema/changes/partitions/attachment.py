@@ -35,6 +35,7 @@ def create_partition(steps: Steps, statement: CreatePartition) -> None:
         on_conflict=parent.on_conflict if table.on_conflict == NO_POLICY else table.on_conflict,
         strict_conflicts=parent.strict_conflicts,
         on_error=parent.on_error,
+        counters=table.counters or parent.counters,
     )
     steps.run(CreateTable(with_constraint_names(table), role=statement.role))
     for action in statement.actions:
@@ -103,6 +104,9 @@ def _check_attachable(dictionary: Dictionary, parent: Table, table: Table) -> No
     if table in (parent, *ancestors_of(dictionary, parent)):
         detail = f'"{parent.name}" is already a child of "{table.name}".'
         raise ProgrammingError("circular inheritance not allowed", sqlstate=sqlstate.DUPLICATE_TABLE, detail=detail)
+    if set(table.counters) != set(parent.counters):
+        message = f'table "{table.name}" must have the same counters as table "{parent.name}"'
+        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION)
     if table.kind is not parent.kind:
         message = f'{table.kind.value} table "{table.name}" cannot be a partition of {parent.kind.value} table "{parent.name}"'
         raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)

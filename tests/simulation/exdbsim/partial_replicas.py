@@ -77,8 +77,7 @@ class PartialReplicas:
                     self.network.step()
                 self.require(not self.lost(), f"versions {self.lost()} are lost")
             self.finish()
-            self.check_equal_updates()
-            self.check_change_after_eviction()
+            self.check_rare_orders()
         return self.counts
 
     def create(self, node):
@@ -229,14 +228,17 @@ class PartialReplicas:
         self.require(not isinstance(results[0], Exception), f"an exchange fails at rest: {results}")
         return sum(results[0].travelled.values())
 
-    def finish(self):
-        self.migrate(None)
-        if self.is_star and not self.counts["restores"]:
-            self.check_star()
+    def come_to_rest(self):
         self.network.is_star = False
         rounds = (sum(self.pull(*pair) for pair in permutations(self.nodes, 2)) for _ in range(8))
         self.require(0 in rounds, "rows travel for ever")
         self.require(not self.lost(), f"versions {self.lost()} are lost")
+
+    def finish(self):
+        self.migrate(None)
+        if self.is_star and not self.counts["restores"]:
+            self.check_star()
+        self.come_to_rest()
         for node, other in permutations(self.nodes, 2):
             rows = self.rows(node)
             for key, version in self.rows(other).items():
@@ -245,6 +247,10 @@ class PartialReplicas:
                 is_evicted = key not in rows and covers(dots_of(node).knowledge.evicted, dots_of(other).get(key))
                 is_evicted |= key not in rows and version in self.evicted[node.id, key]  # under another dot
                 self.require(is_evicted or rows.get(key) == version, f"nodes {node.id} and {other.id} differ in {key}")
+
+    def check_rare_orders(self):
+        self.check_equal_updates()
+        self.check_change_after_eviction()
 
     def check_equal_updates(self):
         (first, second, relay), version = self.rng.sample(self.nodes, 3), next(self.versions)

@@ -1,0 +1,179 @@
+"""The totals behind the counter columns of a row (R10 i in docs/consensus.md).
+
+A *tally* is stored and shipped as the third field of the row's dot. It has one total for each *run*, a series of changes
+that one origin has made while it kept the row. The dot of the first change names the run.
+
+1. Only the origin changes a total. Of two copies, the one with the later version counts.
+2. A node continues a run only while it keeps the row. A row that returns may carry an outdated total.
+3. A delete clears the totals that it has seen. A counter is the sum of its totals, less their cleared amounts.
+4. An *edit* is an insert, a delete, or a change of another column. A tally names the edit that made the row.
+"""
+
+import re
+from collections.abc import Iterable, Mapping
+from decimal import Decimal
+from functools import reduce
+from typing import Any, Final, NamedTuple, TypeAlias
+
+import msgpack
+
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.errors import DataError, ProtocolError
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.sqlstate import NUMERIC_VALUE_OUT_OF_RANGE
+from exdbsql.schema.threads.decimal_context import EXACT
+from exdbsql.schema.types.codec import is_identical
+
+Run: TypeAlias = tuple[int, int]
+Amounts: TypeAlias = tuple[str, ...]
+"""One number for each counter column. They are text, because a total can exceed the type of its column."""
+
+NO_RUN: Final = 0, 0
+_AMOUNT: Final = re.compile(r"-?[0-9]{1,140000}(\.[0-9]{1,20000})?")
+
+
+class Total(NamedTuple):
+    """The changes of one run. The greater of the last three fields wins, independently of the first two.
+
+    Attributes:
+        version: the counter of the run's last dot.
+        overrides: how often the winner of a conflict has replaced `cleared`.
+        cleared_at: the version that `cleared` was derived from.
+    """
+
+    version: int
+    amounts: Amounts
+    overrides: int
+    cleared_at: int
+    cleared: Amounts
+
+    def joined(self, other: "Total") -> "Total":
+        """Return the total that includes both copies."""
+        return Total(*max(self[:2], other[:2]), *max(self[2:], other[2:]))
+
+    def deleted(self) -> "Total":
+        """Return the total after a delete. It must win against this one."""
+        if self.cleared == self.amounts:
+            return self
+        return Total(*self[:2], self.overrides + (self.cleared_at >= self.version), *self[:2])
+
+    def counting_as(self, kept: "Total | None") -> "Total":
+        """Return a total that wins against this one, and adds as much to the counters as `kept`."""
+        cleared = self.amounts if kept is None else _minus(self.amounts, _minus(kept.amounts, kept.cleared))
+        return self if cleared == self.cleared else Total(*self[:2], self.overrides + 1, self.version, cleared)
+
+
+class Tally(NamedTuple):
+    """The state of one row or tombstone.
+
+    Attributes:
+        edit: the version and the run of the edit.
+        rulings: the number of resolved conflicts. It orders two tallies that have seen each other's edit.
+        open_run: the run that this node may continue. A receiver ignores it.
+    """
+
+    totals: Mapping[Run, Total]
+    edit: tuple[int, Run] = 0, NO_RUN
+    rulings: int = 0
+    open_run: Run = NO_RUN
+
+    @staticmethod
+    def of(dot: Dot | None) -> "Tally":
+        """Return the tally of a stored dot. Only a dot that replaces a damaged one has none."""
+        if dot is None or len(dot) == 2:
+            return Tally({})
+        totals, *rest = msgpack.unpackb(dot[2], use_list=False)
+        return Tally({run: Total(*total) for run, total in totals}, *rest)
+
+    def to_bytes(self) -> bytes:
+        """Return the third field of a dot. It is longer than a lineage, and its first byte is below 255."""
+        return bytes(msgpack.packb([list(self.totals.items()), *self[1:]]))
+
+    def has_seen_edit(self, other: "Tally") -> bool:
+        """Whether this tally includes the edit of another."""
+        version, run = other.edit
+        return version <= (self.totals[run].version if run in self.totals else 0)
+
+    def value(self, number: int) -> Decimal:
+        """Return the value of a counter, by its position in the parameter."""
+        totals = self.totals.values()
+        return EXACT.subtract(_sum(one.amounts[number] for one in totals), _sum(one.cleared[number] for one in totals))
+
+    def deleted(self) -> "Tally":
+        """Return the tally with all totals cleared."""
+        return self._replace(totals={run: total.deleted() for run, total in self.totals.items()})
+
+
+class Counters:
+    """The counter columns of a table. NaN and the infinities have no sum, so they are treated like other columns."""
+
+    def __init__(self, table: Table) -> None:
+        self._table = table
+        self._positions = list(map(table.column_index, table.counters))
+        self.zeros: Amounts = ("0",) * len(table.counters)
+
+    def without_values(self, row: Row | None) -> Row | None:
+        """Return the part of a row that only edits change."""
+        return row and tuple(None if at in self._positions and _is_finite(one) else one for at, one in enumerate(row))
+
+    def is_edit(self, former: Row | None, row: Row | None) -> bool:
+        """Whether a change affects more than the counters."""
+        return not is_identical(self.without_values(former), self.without_values(row))
+
+    def next_dot(self, origin: int, counter: int, former: Dot | None, row: Row | None, is_edit: bool) -> Dot:
+        """Return the dot of a local change. It may be called again after that dot was stored."""
+        tally = Tally.of(former)
+        run = tally.open_run if tally.open_run[0] == origin and tally.open_run in tally.totals else (origin, counter)
+        total = tally.totals.get(run, Total(0, self.zeros, 0, 0, self.zeros))
+        decreases = (
+            EXACT.subtract(tally.value(number), row[at]) if row and _is_finite(row[at]) else "0"
+            for number, at in enumerate(self._positions)
+        )
+        totals = {**tally.totals, run: Total(counter, _minus(total.amounts, decreases), *total[2:])}
+        made = Tally(totals, (counter, run) if is_edit else tally.edit, tally.rulings, run)
+        return origin, counter, (made if row else made.deleted()).to_bytes()
+
+    def with_values(self, row: Row, tally: Tally) -> Row:
+        """Return a row with the counters of a tally. Raises DataError 22003."""
+        values = list(row)
+        for number, at in enumerate(self._positions if tally.totals else ()):
+            if _is_finite(row[at]):
+                column, value = self._table.columns[at], tally.value(number)
+                if (limits := column.type.integer_range) and not limits[0] <= value <= limits[1]:
+                    message = f'counter "{column.name}" of table {self._table.name} is out of range for {column.type}'
+                    raise DataError(message, sqlstate=NUMERIC_VALUE_OUT_OF_RANGE)
+                values[at] = column.type.coerce(int(value) if limits else row[at] if row[at] == value else value)
+        return tuple(values)
+
+    def received(self, dot: Dot) -> Tally:
+        """Return the tally of a dot from another node. Raises ProtocolError."""
+        try:
+            tally = Tally.of(dot)
+            version, (origin, first) = tally.edit
+            numbers, amounts = [version, origin, first, tally.rulings], []
+            for (origin, first), total in tally.totals.items():
+                numbers += origin, first, total.version, total.overrides, total.cleared_at
+                amounts += total.amounts, total.cleared
+            if (
+                all(type(one) is int and 0 <= one < 1 << 63 for one in numbers)
+                and all(type(one) is tuple for one in (tally.edit, tally.edit[1], *tally.totals, *amounts))
+                and all(len(one) == len(self.zeros) and all(map(_AMOUNT.fullmatch, one)) for one in amounts)
+                and tally.has_seen_edit(tally)
+            ):
+                return tally._replace(open_run=NO_RUN)
+        except (TypeError, ValueError):
+            pass
+        raise ProtocolError(f"received malformed totals for the counters of table {self._table.name}")
+
+
+def _is_finite(value: Any) -> bool:
+    return not isinstance(value, Decimal) or value.is_finite()
+
+
+def _sum(amounts: Iterable[str]) -> Decimal:
+    return reduce(EXACT.add, map(Decimal, amounts), Decimal(0))
+
+
+def _minus(amounts: Amounts, others: Iterable[str | Decimal]) -> Amounts:
+    return tuple(f"{EXACT.subtract(Decimal(a), Decimal(b)):f}" for a, b in zip(amounts, others, strict=True))

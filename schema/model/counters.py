@@ -1,0 +1,81 @@
+"""The parameter ``counters`` of a DISTRIBUTED table, and the rules for its columns."""
+
+from collections.abc import Iterable
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import did_you_mean, quote_name
+from exdbsql.schema.lexer.tokens import TokenKind, scan
+from exdbsql.schema.model.conflict_policy import not_distributed
+from exdbsql.schema.model.ddl_actions import SetType
+from exdbsql.schema.model.expressions import referenced_columns
+from exdbsql.schema.model.table import Column, Table, TableKind
+from exdbsql.schema.syntax import nodes
+from exdbsql.schema.syntax.parse import parse_expression
+from exdbsql.schema.types.type_names import parse_declared_type
+from exdbsql.schema.types.wider_types import holds_integers, includes
+
+
+def parse_counters(text: str) -> tuple[str, ...]:
+    """Read the value of the parameter. Raises ProgrammingError 22023."""
+    tokens = list(scan(text))
+    names = tuple(one.value for one in tokens[::2] if one.kind in (TokenKind.WORD, TokenKind.QUOTED_NAME))
+    if len(tokens) != 2 * len(set(names)) - 1 or not all(one.is_symbol(",") for one in tokens[1::2]):
+        raise ProgrammingError(
+            f'invalid value for option "counters": {text}',
+            sqlstate=sqlstate.INVALID_PARAMETER_VALUE,
+            detail="The value is a list of distinct column names, separated by commas.",
+        )
+    return names
+
+
+def check_counters(table: Table) -> None:
+    """Raise ProgrammingError unless every sum of concurrent changes is a valid value, within the range of its type."""
+    if not table.counters:
+        return
+    if table.kind is not TableKind.DISTRIBUTED:
+        raise not_distributed("counters")
+    for name in table.counters:
+        if not table.has_column(name):
+            message, hint = f'column "{name}" named in counters does not exist', did_you_mean(name, table.column_names)
+            raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN, hint=hint)
+        column = table.column(name)
+        if column.domain or column.type.name not in ("smallint", "integer", "bigint", "numeric"):
+            raise _invalid(f'counter column "{name}" must be of type smallint, integer, bigint or numeric')
+        if column.generated or column.identity:
+            raise _invalid(f'counter column "{name}" cannot be generated')
+    for columns in (*(key.columns for key in table.unique_keys), *(key.columns for key in table.foreign_keys)):
+        refuse_counters(table, columns, "a key")
+    for check in table.checks:
+        refuse_counters(table, referenced_columns(check.expression), "a check constraint")
+    for column in table.columns:
+        refuse_counters(table, referenced_columns(column.generated) if column.generated else (), "a generated column")
+        if column.name in table.counters and not column.not_null:
+            raise _invalid(f'counter column "{column.name}" must be NOT NULL')
+    refuse_counters(table, filter(None, [table.on_conflict.column]), "on_conflict")
+
+
+def check_new_type(column: Column, action: SetType) -> None:
+    """Raise NotSupportedError unless a counter keeps its values. A USING may only cast the column."""
+    kinds, node = [action.type], parse_expression(action.using or quote_name(column.name))
+    if isinstance(node, nodes.Cast):
+        kinds, node = [*kinds, parse_declared_type(node.type.text, {})], node.operand
+    is_wider = all(includes(kind, column.type) or holds_integers(kind, column.type) for kind in kinds)
+    if not (is_wider and isinstance(node, nodes.ColumnRef) and node.parts[-1] == column.name):
+        raise fixed_counters(f'convert counter column "{column.name}", except to a wider type')
+
+
+def refuse_counters(table: Table, columns: Iterable[str], place: str) -> None:
+    """Raise ProgrammingError 42P16 if one of these columns is a counter."""
+    for name in columns:
+        if name in table.counters:
+            raise _invalid(f'counter column "{name}" cannot be used in {place}')
+
+
+def fixed_counters(action: str) -> NotSupportedError:
+    """The error for DDL after which the totals of the nodes would not explain their values."""
+    return NotSupportedError(f"cannot {action}", hint="Create a new table, and copy the rows on one node.")
+
+
+def _invalid(message: str) -> ProgrammingError:
+    return ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION)

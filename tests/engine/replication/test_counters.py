@@ -1,0 +1,221 @@
+"""Counter columns. Node 0 is the hub."""
+
+from decimal import Decimal
+
+import msgpack
+import pytest
+
+import exdbsql
+from exdbsql.engine.mvcc.dots.tallies import Tally, Total
+from exdbsql.engine.placement import settings
+from exdbsql.engine.replication.counter_merge import with_own_totals
+from exdbsql.schema.errors import ProtocolError
+from tests.exchange_steps import changes_unknown_to, finish, prepare
+from tests.exdbsql.real_nodes import nodes
+
+TABLE = "CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, name text, n {} NOT NULL) WITH (counters = 'n'{})"
+SELL, DELETE, RENAME = "UPDATE t SET n = n - 1", "DELETE FROM t", "UPDATE t SET name = 'b'"
+AGAIN = "DELETE FROM t; INSERT INTO t VALUES (1, 'a', 5)"
+
+
+@pytest.fixture
+def start():
+    """Three nodes have 10 items."""
+    opened = [exdbsql.connect() for _ in range(3)]
+
+    def start_nodes(kind="int", parameters=""):
+        for number, con in enumerate(opened):
+            con.autocommit, con.session.engine.origin = True, 1 << 16 | number
+            con.execute(TABLE.format(kind, parameters))
+        opened[0].execute("INSERT INTO t VALUES (1, 'a', 10)")
+        for site in opened[1:]:
+            send(opened[0], site)
+        return opened
+
+    yield start_nodes
+    for con in opened:
+        con.close()
+
+
+def run(con, script):
+    for text in script.split(";"):
+        cursor = con.execute(text)
+    return cursor.fetchall() if cursor.description else None
+
+
+def send(source, target, keep=None, alter=lambda change: change):
+    """Send all rows, also those that the target has."""
+    shipment = changes_unknown_to(source.session.engine, "t", {})
+    shipment.changes[:] = map(alter, shipment.changes)
+    prepare(target.session.engine, "x", source.session.engine.origin % 4, [shipment], keep)
+    finish(target.session.engine, "x", True)
+
+
+@pytest.mark.parametrize("kind", ["smallint", "numeric(6, 2)"])
+@pytest.mark.parametrize(
+    ("one", "other", "keep", "rows", "rules"),
+    [
+        (SELL, SELL, None, [("a", 8)], []),
+        (SELL, "UPDATE t SET n = 50", None, [("a", 49)], []),
+        (SELL, RENAME, None, [("b", 9)], []),
+        (SELL, DELETE, None, [], [("delete",)]),
+        (SELL, AGAIN, None, [("a", 4)], []),
+        (DELETE, DELETE, None, [], []),
+        (AGAIN, AGAIN, None, [("a", 10)], []),
+        (f"{SELL}, name = 'c'", f"{SELL}, name = 'b'", "source", [("b", 8)], [("keep source",)]),
+        (f"{SELL}, name = 'c'", DELETE, "target", [("c", 9)], [("keep target",)]),
+    ],
+)
+def test_concurrent_changes(start, kind, one, other, keep, rows, rules):
+    hub, *sites = start(kind)
+    for site, script in zip(sites, (one, other), strict=True):
+        run(site, script)
+    send(sites[0], hub)
+    if keep:
+        with pytest.raises(exdbsql.ConflictError):
+            send(sites[1], hub)
+    send(sites[1], hub, keep)
+    for site in sites * 2:
+        send(site, hub)
+        send(hub, site)
+        assert run(site, "SELECT name, n FROM t") == rows
+    assert run(hub, "SELECT rule FROM exdb_conflicts") == rules
+
+
+def test_a_later_sale_does_not_make_an_edit_newer(start):
+    hub, site, _ = start(parameters=", on_conflict = 'newest'")
+    for time_us, (con, text) in enumerate([(site, RENAME), (hub, "UPDATE t SET name = 'c'"), (site, SELL)], 1 << 52):
+        con.session.engine.clock_us = time_us.__int__
+        run(con, text)
+    send(site, hub)
+    assert run(hub, "TABLE t") == [(1, "c", 9)]
+
+
+def test_numerics_are_exact_and_nan_is_an_ordinary_value(start):
+    hub, site, _ = start("numeric")
+    run(hub, "UPDATE t SET n = n + 1e-40")
+    for value, result in (("'NaN'", "NaN"), ("1e40", f"1{'0' * 40}.{'0' * 39}1")):
+        run(site, f"UPDATE t SET n = {value}")
+        send(site, hub)
+        assert run(hub, "SELECT n::text FROM t") == [(result,)]
+
+
+@pytest.mark.parametrize(
+    ("text", "code"),
+    [
+        ("CREATE TABLE u (n int NOT NULL) WITH (counters = n)", "42809"),
+        ("CREATE DISTRIBUTED TABLE u WITH (counters = n) AS SELECT 1 AS n", "0A000"),
+        *(
+            (f"CREATE DISTRIBUTED TABLE u (n int) WITH (counters = '{one}')", "22023")
+            for one in ("", "n,", "n, n", "1")
+        ),
+        ("CREATE DISTRIBUTED TABLE u (m int) WITH (counters = n)", "42703"),
+        *(
+            (f"CREATE DISTRIBUTED TABLE u (n {column}) WITH (counters = n)", "42P16")
+            for column in ("int", "real NOT NULL", "int PRIMARY KEY", "int NOT NULL REFERENCES t")
+        ),
+        *(
+            (f"ALTER TABLE t {action}", "42P16")
+            for action in ("ADD CHECK (n > 0)", "ALTER n DROP NOT NULL", "ADD m int GENERATED ALWAYS AS (n) STORED")
+        ),
+        ("ALTER TABLE t SET (on_conflict = 'greatest(n)')", "42P16"),
+        ("CREATE UNIQUE INDEX ON t (name) WHERE n > 0", "42P16"),
+        *((f"ALTER TABLE t {one}", "0A000") for one in ("RESET (counters)", "DROP n", "DROP id", "ALTER n TYPE int2")),
+        ("ALTER TABLE t ALTER n TYPE bigint USING n * 2", "0A000"),
+    ],
+)
+def test_refused_definitions(start, text, code):
+    with pytest.raises(exdbsql.Error, match="counter") as raised:
+        start()[0].execute(text)
+    assert raised.value.sqlstate == code
+
+
+def test_the_definition_follows_renames_and_partitions(start):
+    hub = start()[0]
+    run(
+        hub,
+        'CREATE DISTRIBUTED TABLE p (LIKE t) PARTITION BY LIST (id) WITH (counters = n); ALTER TABLE t RENAME n TO "A,\'"',
+    )
+    run(hub, "CREATE TABLE p1 PARTITION OF p DEFAULT; CREATE DISTRIBUTED TABLE p2 (LIKE p)")
+    with pytest.raises(exdbsql.Error, match="same counters"):
+        run(hub, "ALTER TABLE p ATTACH PARTITION p2 FOR VALUES IN (1)")
+    with exdbsql.connect() as copy:
+        run(copy, hub.session.engine.dictionary.to_sql() + "COMMIT")
+        found = {name: table.counters for name, table in copy.session.engine.dictionary.tables.items()}
+    assert found == {"t": ("A,'",), "p": ("n",), "p1": ("n",), "p2": ()}
+
+
+@pytest.mark.parametrize(
+    "tally",
+    [7, b"\xc1", msgpack.packb([1]), Tally({}, (5, (1, 1))).to_bytes()]
+    + [
+        Tally({(1, 1): Total(1, amounts, 0, 0, ("0",))}).to_bytes()
+        for amounts in ((), ("NaN",), ("1e999999",), (1,), "1")
+    ],
+)
+def test_malformed_totals_are_refused(start, tally):
+    hub, site, _ = start()
+    with pytest.raises(ProtocolError, match="malformed totals"):
+        send(site, hub, alter=lambda change: (*change[:4], tally))
+
+
+@pytest.mark.parametrize(
+    "altered",
+    [
+        lambda run, total: {},
+        lambda run, total: {run: total._replace(amounts=("99",))},
+        lambda run, total: {run: total._replace(version=99, amounts=("0",))},
+        lambda run, total: {run: total._replace(overrides=5, cleared=("3",))},
+        lambda run, total: {run: total, (2, 1): total},
+    ],
+)
+def test_a_confined_sender_changes_only_its_own_totals(start, altered):
+    hub, site, _ = start()
+    run(site, SELL)
+
+    def confined(change):
+        tally = Tally.of(change[2:])
+        foreign, own = tally.totals.items()
+        tally = tally._replace(totals=altered(*foreign) | dict([own]), edit=(1, own[0]))
+        change = 1, (1, "a", 1000), *change[2:4], tally.to_bytes()
+        return with_own_totals(hub.session.engine.tables["t"], change, {change[2]: 1}, may_delete=False)
+
+    send(site, hub, alter=confined)
+    assert run(hub, "SELECT n FROM t") == [(9,)]
+
+
+def test_a_confined_sender_can_delete_and_has_totals_that_arrive_later(start):
+    hub, site, voter = start()
+    store, own = hub.session.engine.tables["t"], {site.session.engine.origin: 9}
+    run(voter, f"{SELL}, name = 'b'")
+    send(voter, site)
+    for script, *rows in ((SELL, ("a", 9), ("b", 8)), (AGAIN, ("a", 5), ("a", 5))):
+        run(site, script)
+        send(site, hub, alter=lambda change: with_own_totals(store, change, own, may_delete=True))
+        assert run(hub, "SELECT name, n FROM t") == rows[:1]
+        send(voter, hub)
+        assert run(hub, "SELECT name, n FROM t") == rows[1:]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("storage", ["memory", pytest.param("disk", marks=pytest.mark.rocksdb)])
+def test_durable_nodes_with_large_commits_migrations_and_overflow(tmp_path, monkeypatch, storage):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(storage, spill=1000))
+    with nodes(tmp_path, (1, 0), TABLE.format("smallint", ", on_error = quarantine"), is_disk=True) as made:
+        hub, site = made.connect(0), made.connect(1)
+        run(hub, f"INSERT INTO t SELECT generate_series(1, 2500), 'a', 10; SCATTER t TO 1; {SELL}, name = 'b'")
+        run(site, f"{SELL}; {SELL}; SCATTER t TO 0; {SELL}")
+        made.crash(1)
+        made.start(1)
+        made.ready()
+        site = made.connect(1)
+        assert run(site, f"{SELL}; GATHER t FROM 0; SCATTER t TO 0; SELECT DISTINCT name, n FROM t") == [("b", 5)]
+        for con in (hub, site):
+            run(con, "UPDATE t SET n = n + 20000 WHERE id < 3")
+        assert run(hub, "GATHER t FROM 1; SELECT sqlstate FROM exdb_quarantine") == [("22003",)] * 2
+        run(
+            hub,
+            "QUARANTINE DISCARD t WHERE id = 1; ALTER TABLE t DROP name, ALTER n TYPE numeric(9, 1) USING n::numeric(9, 1)",
+        )
+        rows = run(site, "TABLE t LIMIT 0; SCATTER t TO 0; GATHER t FROM 0; TABLE t ORDER BY id LIMIT 2")
+        assert rows == [(1, Decimal("20005.0")), (2, Decimal("40005.0"))]
