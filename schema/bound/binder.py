@@ -40,9 +40,6 @@ class Definition(Protocol):
     def is_equivalent(self, other: Any, changes: Changes) -> bool:
         """Whether the names in another spelling of its tree mean the same after the changes."""
 
-    def with_casts(self, other: Any) -> str:
-        """Its text with a cast for each string that another binding of it reads as another type."""
-
 
 class Binder(NamedTuple):
     """The functions of the binder, which document them."""
@@ -50,6 +47,7 @@ class Binder(NamedTuple):
     bind: Callable[[StoredText, Dictionary], Definition]
     printed: Callable[[Any, Changes, Dictionary, bool], str]
     explicit: Callable[[Any, Changes, Dictionary], str]
+    retyped: Callable[[StoredText, str, Dictionary, Dictionary], str]
     row_type: Callable[[str, Dictionary], SqlType]
     column_names: Callable[[str, Dictionary], Sequence[str]]
     qualified_statement: Callable[[str, Routine | None, Names], str]

@@ -313,19 +313,10 @@ def _retyped_column(dictionary: Dictionary, table: Table, action: SetType) -> Co
 
 @overridable
 def with_typed_constants(made: Dictionary, before: Dictionary, table: str) -> Dictionary:
-    """`made`, in which the strings in the expressions of a retyped table keep their values.
-
-    A string takes the new type of its column if the expression would otherwise be invalid.
-    """
+    """`made`, in which the expressions of a retyped table keep their constants and casts."""
 
     def rewrite(old: StoredText) -> str:
-        if "'" not in old.text or in_startup_schema():
-            return old.text
-        bind = definition_binder().bind
-        text = bind(old if old.place == "index" else old._replace(owner=before.tables[table]), before).with_casts(
-            bind(old, made)
-        )
-        return old.text if text == old.text or bind(old._replace(text=text), made).error else text
+        return old.text if in_startup_schema() else definition_binder().retyped(old, table, before, made)
 
     entries = [("tables", table), *(("indexes", one.name) for one in made.indexes_of(table))]
     values = {one: with_texts(one[0], value_of(made, *one), rewrite) for one in entries}

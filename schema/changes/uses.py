@@ -111,11 +111,11 @@ def dependency_lines(dictionary: Dictionary, uses: Mapping[str, Iterable[Use]]) 
 
 
 def text_uses(dictionary: Dictionary, ref: Ref) -> Iterator[Use]:
-    """The objects whose texts use a relation, type, collation or routine. Only a call needs the binder."""
+    """The objects whose texts use a relation, type, collation or routine. Only a routine needs the binder."""
     for text in (
         text for part, _, value in entries_with(dictionary, *terms_for(ref)) for text in texts_of(part, value)
     ):
-        is_bound = ref.kind == "routine" and calls_in(text.text)
+        is_bound = ref.kind == "routine" and (calls_in(text.text) or "regproc" in text.text.lower())
         if ref in (
             definition_binder().bind(text, dictionary).references
             if is_bound

@@ -7,10 +7,11 @@ from collections.abc import Sequence
 from itertools import islice
 
 from exdbsql.schema.bound.binder import definition_binder
+from exdbsql.schema.ddl.call_resolution import call_edits
 from exdbsql.schema.ddl.constraints import within
-from exdbsql.schema.ddl.operator_resolution import operator_edits
 from exdbsql.schema.ddl.parser import read_ddl
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
+from exdbsql.schema.ddl.routine_constants import named_routine, signature_constant
 from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES, quote_name
 from exdbsql.schema.lexer.statements import split_tokens
 from exdbsql.schema.lexer.tokens import Token, TokenKind, closing_token, scan, tokenize
@@ -27,6 +28,7 @@ from exdbsql.schema.model.stored_calls import calls_in, implied_label, trees
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.type_names import user_array_element
+from exdbsql.schema.versioning.startup import in_startup_schema
 
 __all__ = ["ResolvingReader", "resolved_ddl"]
 
@@ -55,13 +57,19 @@ def resolved_ddl(text: str, names: Names) -> tuple[str, DdlStatement | None]:
             return resolved_ddl(replaced(text, edits), names)
     for start, end in sorted(reader.slices):
         for reference in references_in(text[start:end]):
-            reader.resolve(reference.shifted(start))
+            if reference.suffix and not in_startup_schema() and (routine := named_routine(reference, names)):
+                reader.replacements[start + reference.start, start + reference.end] = signature_constant(routine, names)
+            else:
+                reader.resolve(reference.shifted(start))
         for call in calls_in(text[start:end]):
             reader.resolve_call(call, start)
         for parts, first, last in collate_clauses(text[start:end]):
             reader.resolve_entry("collations", parts, start + first, start + last)
-    if names.has_operators:
-        reader.replacements |= operator_edits(text, reader.slices, reader.replacements, names)
+    if names.dictionary.routines:
+        calls, edits = call_edits(text, reader.slices, reader.replacements, names)
+        if calls:
+            return resolved_ddl(replaced(text, calls), names)
+        reader.replacements |= edits
     return replaced(text, reader.replacements), None if reader.replacements else statement
 
 

@@ -232,6 +232,8 @@ def textual_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
         yield from (("routine", call.stored(database)) for call in calls_in(stored.text))
         yield from (("collations", parts[-1]) for parts, _, _ in collate_clauses(stored.text))
         yield from (_extension_term(key, name) for name in mentioned_extensions(stored.text))
+        constants = references_in(stored.text) if "regproc" in stored.text.lower() else ()
+        yield from (routine_constant_term(one.parts[-1]) for one in constants if one.kind == "routine")
         yield from [SCHEMA_CONSTANTS] * ("regnamespace" in stored.text.lower())
         yield from [("indexed calls", "")] * (part == "indexes" and bool(calls_in(stored.text)))
         for reference in code_references(stored.text) if part in CODE_PARTS else ():
@@ -253,7 +255,6 @@ def textual_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
         yield from (("columns", name) for name in sorted(read_relations(value.query)))
         yield from (("type", name) for name in sorted(types_in_query(value.query)))
         yield from _name_terms(value.query, split_name(key)[0])
-        yield from (routine_constant_term(one.parts[-1]) for one in references_in(value.query) if one.kind == "routine")
 
 
 def routine_constant_term(name: str) -> Term:

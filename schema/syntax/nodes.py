@@ -118,7 +118,7 @@ class Operation(Expression):
 
     Attributes:
         name: what ``OPERATOR(...)`` holds: a schema and the symbol, or the stored name of a user-defined operator.
-        site: the number of this use in an `OperatorTrial`.
+        site: the number of this use in a `CallTrial`.
     """
 
     op: str

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextvars import ContextVar
 from typing import Any, Final, NamedTuple
 
-from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.stored_names import bare_name, stored_name
 from exdbsql.schema.lexer.tokens import OPERATOR_CHARACTERS, TokenKind, is_operator_symbol
 from exdbsql.schema.syntax import nodes, operands
 from exdbsql.schema.syntax.nodes import Expression
@@ -50,19 +50,33 @@ _TRUTH: Final = {"true": True, "false": False, "unknown": None}
 NORMAL_FORMS: Final = ("nfc", "nfd", "nfkc", "nfkd")
 
 
-class OperatorTrial(NamedTuple):
-    """Finds the operators that DDL means. Meanwhile, ``OPERATOR(number symbol)`` reads like the symbol alone.
+class CallTrial(NamedTuple):
+    """Finds the routines that DDL means. Meanwhile, ``OPERATOR(number symbol)`` reads like the symbol alone.
 
     Attributes:
         names: the `Names` of the session.
         chosen: by number, the stored name of each user-defined operator that the binder has chosen.
+        functions: the same by the placeholder that a call has as its name, or "" if it has chosen none.
+        fields: by `field_key`, whether each ``row.name`` was the call of a function.
     """
 
     names: Any
     chosen: dict[int, str]
+    functions: dict[str, str]
+    fields: dict[tuple[str, ...], set[bool]]
+
+    def placeholder(self, name: str) -> str:
+        """A new stored name, for which the binder searches the path of the session."""
+        self.functions[made := stored_name("", f"pg_call_{len(self.functions)}", name)] = ""
+        return made
 
 
-current_trial: Final[ContextVar[OperatorTrial | None]] = ContextVar("current_trial", default=None)
+def field_key(row: Expression, name: str) -> tuple[str, ...]:
+    """What identifies ``row.name`` both in a statement and in its stored text."""
+    return (*getattr(row, "parts", ()), name)
+
+
+current_trial: Final[ContextVar[CallTrial | None]] = ContextVar("current_trial", default=None)
 
 
 def implied_operations(node: nodes.Node) -> Iterator[tuple[str, Expression, Expression]]:

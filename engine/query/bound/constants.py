@@ -8,16 +8,14 @@ from exdbsql.engine.query.bound.binding import column_names, row_type_of
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.schema.bound.changes import Changes
-from exdbsql.schema.bound.refs import Ref, database_of, routine_ref
-from exdbsql.schema.ddl.resolving_reader import ResolvingReader
-from exdbsql.schema.ddl.routine_names import read_routine_name
-from exdbsql.schema.errors import DataError, Error
+from exdbsql.schema.bound.refs import Ref, database_of
+from exdbsql.schema.ddl.routine_constants import signature_constant
+from exdbsql.schema.errors import DataError
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text, split_identifiers
-from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, stored_schema
-from exdbsql.schema.lexer.tokens import scan, tokenize, top_level
+from exdbsql.schema.lexer.stored_names import bare_name, stored_schema
+from exdbsql.schema.lexer.tokens import scan, top_level
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.references import Edits, references_in, string_elements
-from exdbsql.schema.model.routine_lookup import find_routine
+from exdbsql.schema.model.references import Edits, string_elements
 from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.syntax import nodes as syntax
@@ -25,6 +23,7 @@ from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.nested_types import user_types, with_element
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.session_zone import in_utc
+from exdbsql.schema.versioning.startup import in_startup_schema
 
 
 def constant_edits(bound: BoundDefinition, changes: Changes, after: Dictionary) -> Edits:
@@ -45,15 +44,22 @@ def constant_edits(bound: BoundDefinition, changes: Changes, after: Dictionary) 
     ):
         if new := changes.renamed.get(Ref("schema", stored_schema(database, ".".join(split_identifiers(node.value))))):
             edits[node.start, bound.token(node.start).end] = quote_text(quote_name(bare_name(new)))
-    names = Names(bound.dictionary, SearchPath(database, (PUBLIC_SCHEMA,)))
-    for one in (found.shifted(bound.offset) for found in references_in(bound.stored.text) if found.kind == "routine"):
-        text = ".".join(map(quote_name, one.parts)) + (one.suffix or "")
-        with suppress(Error):  # It names a built-in or a dropped routine.
-            routine = find_routine(
-                bound.dictionary, read_routine_name(ResolvingReader(text, tokenize(text), names), "routine")
-            )
-            if new := changes.renamed.get(routine_ref(routine)):
-                edits[one.start, one.end] = one.spelled(names.qualified(new))
+    return edits | _routine_names(bound, changes, after)
+
+
+def _routine_names(bound: BoundDefinition, changes: Changes, after: Dictionary) -> Edits:
+    """A regproc constant needs a signature once its name has several routines."""
+    edits, names = {}, Names(after, SearchPath(database_of(bound.stored), ()))
+    prefixed = {one.operand.start: one.start for one in bound.all(syntax.Cast) if one.is_literal}
+    for one, old in bound.named_routines.items():
+        new = changes.routine(old)
+        is_unclear = old.signature != new.signature if one.suffix else len(after.routines.get(new.name, ())) > 1
+        if is_unclear and not in_startup_schema():
+            text = f"{signature_constant(new, names)}::regprocedure"
+            text += "::regproc" * (one.start in prefixed and not one.suffix)
+            edits[prefixed.get(one.start, one.start), one.end] = text
+        elif new.name != old.name:
+            edits[one.start, one.end] = one.spelled(names.qualified(new.name))
     return edits
 
 

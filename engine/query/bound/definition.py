@@ -10,23 +10,22 @@ from exdbsql.engine.query.bound.binding import bind_text, column_names, parsed_s
 from exdbsql.engine.query.semantics.name_log import NameLog, Referent
 from exdbsql.schema.bound.changes import Changes
 from exdbsql.schema.bound.refs import Ref, database_of, routine_ref, spelled_objects
+from exdbsql.schema.ddl.routine_constants import named_routine
 from exdbsql.schema.errors import Error, OperationalError
-from exdbsql.schema.lexer.stored_names import sibling_name
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, sibling_name
 from exdbsql.schema.lexer.tokens import Token, TokenKind, scan, top_level
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.references import Edits, replaced
+from exdbsql.schema.model.references import Edits, Reference, references_in, replaced
 from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import relation_of
-from exdbsql.schema.model.search_path import STORED_PATH, Names
+from exdbsql.schema.model.search_path import STORED_PATH, Names, SearchPath
 from exdbsql.schema.model.stored_calls import Call, calls_in
 from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import walk
-from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.types.type_names import stored_type_sql
 from exdbsql.schema.values.session_zone import in_utc
 from exdbsql.schema.versioning.overrides import bind_stored
 from exdbsql.schema.versioning.startup import in_startup_schema
@@ -76,6 +75,13 @@ class BoundDefinition:
     def routines(self) -> dict[int, Routine]:
         """See `Definition`."""
         return {start - self.offset: routine for start, (routine, _) in self.log.calls.items()}
+
+    @cached_property
+    def named_routines(self) -> dict[Reference, Routine]:
+        """The routine of each regproc or regprocedure constant."""
+        names = Names(self.dictionary, SearchPath(database_of(self.stored), (PUBLIC_SCHEMA,)))
+        found = references_in(self.stored.text) if self.stored.place == "query" or not in_startup_schema() else ()
+        return {one.shifted(self.offset): routine for one in found if (routine := named_routine(one, names))}
 
     def callees(self, call: Call) -> list[Routine]:
         """The routine of a call. If the text does not bind, every overload for that number of arguments counts."""
@@ -146,6 +152,7 @@ class BoundDefinition:
         return {
             *spelled_objects(self.stored, self.dictionary).values(),
             *map(routine_ref, routines),
+            *(routine_ref(one) for one in self.named_routines.values() if not in_startup_schema()),
             *(Ref("relation", name) for name in self.log.keys if not in_startup_schema()),
             *filter(None, columns),
         }
@@ -169,16 +176,17 @@ class BoundDefinition:
         """See `Definition`."""
         return [one for _, one in self.meaning(changes)] == [one for _, one in other.meaning(Changes())]
 
-    def with_casts(self, other: "BoundDefinition") -> str:
-        """See `Definition`."""
-        edits = {}
-        for start, old in self.log.constants.items():
-            new, inner = other.log.constants.get(start, old), old.element or old
-            if (other.error or new.name != old.name) and not (inner.is_text or is_user_defined(inner)):
-                edits[(end := self.token(start).end), end] = f"::{stored_type_sql(old.unconstrained)}"
-        for node in (one.operand for one in self.all(syntax.Cast) if isinstance(one.operand, syntax.String)):
-            edits.pop(((end := self.token(node.start).end), end), None)
-        return self.edited(edits)
+    @cached_property
+    def joined_rows(self) -> dict[syntax.Node, list[Referent]]:
+        """The columns of each whole row of a join. Unlike those of a table, they never change."""
+        partial = {*self.columns, *self.stars, *(one.operand for one in self.all(syntax.Field))}
+        found: dict[syntax.Node, list[Referent]] = {}
+        for node in (one for one in self.nodes if isinstance(one, syntax.ColumnRef | syntax.Star)):
+            row = self.log.rows.get(node.start)
+            if row and row.joined and not (row.owner or node in partial or in_startup_schema()):
+                pairs = zip(row.names, row.joined, strict=True)
+                found[node] = [Referent(name, one.source, one.index, (), False) for name, one in pairs]
+        return found
 
     def meaning(self, changes: Changes) -> list[tuple[syntax.Node, object]]:
         """What each node means, with the names that the objects have after some changes."""
@@ -197,6 +205,7 @@ class BoundDefinition:
             if isinstance(node, syntax.ColumnRef | syntax.Star):
                 row = None if node in self.columns else log.rows.get(node.start)
                 yield "row", row and row.item and numbers.get(row.item), log.arguments.get(node.start)
+                yield [one.name for one in self.joined_rows.get(node, ()) if one.ref not in changes.dropped]
             elif isinstance(node, syntax.Target):
                 yield node.label or log.labels.get(node.start)
             elif isinstance(node, syntax.Join):

@@ -5,7 +5,9 @@ from collections.abc import Container, Iterator
 from exdbsql.engine.query.bound.binding import column_names
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.printer import dotted, keep_labels
+from exdbsql.engine.query.semantics.name_log import Referent
 from exdbsql.schema.bound.changes import Changes
+from exdbsql.schema.bound.refs import Ref
 from exdbsql.schema.lexer.identifiers import quote_name, quote_names
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import scan
@@ -31,6 +33,7 @@ def explicit_text(bound: BoundDefinition, changes: Changes, after: Dictionary) -
         names |= set(new).difference(old)
         resized.update([owner] * (len(old) != len(new)))
     edits = _qualified_columns(bound, names) | _numbered_groups(bound, names) | _join_columns(bound)
+    edits |= _fixed_relations(bound, changes, resized)
     for node in bound.nodes if changes.overloaded else ():
         _pin_call(bound, node, changes, edits)
     keep_labels(bound, edits, _protect_values(bound, names, edits))
@@ -94,10 +97,35 @@ def _join_columns(bound: BoundDefinition) -> Edits:
     return edits
 
 
+def _fixed_relations(bound: BoundDefinition, changes: Changes, resized: Container[str]) -> Edits:
+    """Replace a changed relation by a query of its present columns, if no list of names could stand for them."""
+    lists = [*bound.joined_rows.values(), *filter(_has_hidden_column, bound.stars.values())]
+    items: set[object] = {one.source.item for columns in lists for one in columns if one.source}
+    for join in bound.all(syntax.Join):
+        if join.alias and join.alias.columns:  # These aliases go by position.
+            sources = (bound.log.sources.get(one.start) for one in find_all(join, syntax.TableRef))
+            items.update(one.item for one in sources if one and one.owner in resized)
+    edits = {}
+    for item in (one for one in bound.all(syntax.TableRef) if one in items and not (one.only or one.sample)):
+        if (source := bound.log.sources.get(item.start)) and source.owner in changes.reshaped:
+            listed = ", ".join(
+                "NULL AS " * (Ref("column", source.owner, name) in changes.dropped) + quote_name(name)
+                for name in source.owners[0][1]
+            )
+            query = f"(SELECT {listed} FROM {bound.text[item.start : item.end]})"
+            edits[item.start, item.end] = query if item.alias else f"{query} {quote_name(source.alias)}"
+    return edits
+
+
+def _has_hidden_column(columns: list[Referent]) -> bool:
+    names = [one.name for one in columns]
+    return any(not one.qualifier and names.count(one.name) > 1 for one in columns)
+
+
 def _expand(bound: BoundDefinition, star: syntax.Node, edits: Edits) -> None:
     columns, first = bound.stars[star], bound.token(star.start)
     names = [one.name for one in columns]
-    if not columns or any(not one.qualifier and names.count(one.name) > 1 for one in columns):
+    if not columns or _has_hidden_column(columns):
         return
     listed = ", ".join(dotted(*(one.qualifier or getattr(star, "parts", ())), one.name) for one in columns)
     if first.is_word("table"):

@@ -122,9 +122,12 @@ def _names_object(value: str, names: Names) -> bool:
             return any(_names_object(one, names) for one in parse_array(value, str).flat() if one)
     if len(value) > 3 * MAX_NAME_BYTES:
         return False
+    if "(" in value and value.endswith(")"):
+        return _names_object(value.partition("(")[0], names)
     parts = Context().run(split_identifiers, value)  # The truncation of an arbitrary string deserves no notice.
     try:
-        return names.is_relation(names.relation(parts)) or names.type(parts) in names.dictionary.types
+        is_type = names.type(parts) in names.dictionary.types
+        return is_type or names.is_relation(names.relation(parts)) or bool(names.routines(parts))
     except Error:
         return False
 

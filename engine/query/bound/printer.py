@@ -23,6 +23,7 @@ from exdbsql.schema.model.references import Edits
 from exdbsql.schema.model.stored_calls import calls_in, function_table_end
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import walk
+from exdbsql.schema.versioning.startup import in_startup_schema
 
 
 def printed_text(bound: BoundDefinition, changes: Changes, after: Dictionary, hides_columns: bool) -> str:
@@ -121,7 +122,12 @@ class Printer:
 
     def keeps_alias(self, old: str, new: str) -> bool:
         """Whether a renamed relation needs its old name as an alias."""
-        return new in self._mentioned or bool(self._bound.all(syntax.LockingClause))
+        is_taken = new != old and any(one.alias == new for one in self._bound.log.sources.values())
+        return (
+            new in self._mentioned
+            or (is_taken and not in_startup_schema())
+            or bool(self._bound.all(syntax.LockingClause))
+        )
 
     def _end(self, item: syntax.FromItem) -> int:
         return (

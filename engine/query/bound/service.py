@@ -12,6 +12,7 @@ from exdbsql.engine.query.bound.binding import column_names, qualified_statement
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.explicit import explicit_text
 from exdbsql.engine.query.bound.printer import printed_text
+from exdbsql.engine.query.bound.retyping import retyped_text
 from exdbsql.engine.query.definitions.partition_keys import check_partition_key, partition_key_types
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -50,6 +51,7 @@ BINDER: Final[Binder] = Binder(
     bind=BoundDefinition,
     printed=printed_text,
     explicit=explicit_text,
+    retyped=retyped_text,
     row_type=row_type_of,
     column_names=column_names,
     qualified_statement=qualified_statement,

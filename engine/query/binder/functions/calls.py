@@ -30,6 +30,7 @@ from exdbsql.schema.extensions.manifests import install_hint, listing
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import SYSTEM_SCHEMAS, TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.operators import current_trial, field_key
 from exdbsql.schema.syntax.sql_json import SQL_JSON_NAMES, is_sql_json
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.type_names import names_folder_type, unreserved_folder
@@ -160,14 +161,21 @@ def field(binder: ExpressionBinder, node: syntax.Field) -> Expr:
 
 def or_function(binder: ExpressionBinder, bind_field: Callable[[], Expr], name: str, row: syntax.Expression) -> Expr:
     """The field of a row, or else the call of the routine of that name with the row."""
+    trial = current_trial.get()
+    outcomes = trial.fields.setdefault(field_key(row, name), set()) if trial else set()
     try:
-        return bind_field()
+        value = bind_field()
     except ProgrammingError as error:
         is_missing = error.sqlstate in (sqlstate.UNDEFINED_COLUMN, sqlstate.WRONG_OBJECT_TYPE)
+        name = trial.placeholder(name) if trial else name
         if is_missing and routine_lookup.visible_routines(binder.context.names, None, name):
             with suppress(ProgrammingError):
-                return bind(binder, syntax.Call(row.start, name, [row]))
+                value = bind(binder, syntax.Call(row.start, name, [row]))
+                outcomes.add(True)
+                return value
         raise
+    outcomes.add(False)
+    return value
 
 
 def identified(context: StatementContext, node: syntax.Call) -> syntax.Call:

@@ -21,6 +21,7 @@ from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.routines import Argument, Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.operators import CallTrial, current_trial
 from exdbsql.schema.types.sql_types import SqlType, array_of
 
 if TYPE_CHECKING:
@@ -37,9 +38,16 @@ class Match(NamedTuple):
 
 def visible_routines(names: Names, schema: str | None, name: str) -> list[tuple[int, Routine]]:
     """The routines of a name, each with the position of its schema in the search path."""
+    if trial := _trial_of(name):
+        names, name = trial.names, bare_name(name)
     stored = names.candidates((name,) if schema is None else (schema, name))
     known = names.dictionary.routines
     return [(rank, one) for rank, key in enumerate(stored) for one in known.get(key, ()) if one.operation is None]
+
+
+def _trial_of(name: str) -> CallTrial | None:
+    trial = current_trial.get()
+    return trial if trial and name in trial.functions else None
 
 
 def parameters_of(routine: Routine, *, with_outputs: bool) -> Sequence[Argument]:
@@ -76,6 +84,8 @@ def find(binder: ExpressionBinder, node: syntax.Call, *, is_built_in: bool, is_c
             candidates.append(overloads.candidate(routine, rank, declared, *arranged))
     found = overloads.best(context.dictionary, candidates, [domain_of(binder, arg) or arg.type for arg in args])
     if len(found) == 1 and found[0].routine is not None:
+        if trial := _trial_of(node.name):
+            trial.functions[node.name] = found[0].routine.name
         return Match(found[0].routine, found[0], args)
     if is_built_in and (not found or any(one.routine is None for one in found)):
         return None
@@ -96,14 +106,15 @@ def domain_of(binder: ExpressionBinder, arg: Expr) -> SqlType | None:
 
 
 def _built_in_candidates(context: StatementContext, node: syntax.Call) -> Iterator[Candidate]:
-    searched, count, name = context.names.searched, len(node.args), bare_name(node.name)
+    names = (_trial_of(node.name) or context).names
+    searched, count, name = names.searched, len(node.args), bare_name(node.name)
     rank = searched.index("pg_catalog") if "pg_catalog" in searched else -1
     for folder, types, is_variadic in _built_in_signatures(name):
         if name not in established_names() and (folder is None or folder.version is None):
             continue
-        if folder is not None and not context.names.reaches(folder, node.schema):
+        if folder is not None and not names.reaches(folder, node.schema):
             continue
-        own = rank if folder is None or folder.version is None else _extension_rank(context.names, folder, node.schema)
+        own = rank if folder is None or folder.version is None else _extension_rank(names, folder, node.schema)
         if is_variadic and count >= len(types):
             yield Candidate(None, own, (*types, *types[-1:] * (count - len(types))), (), True)
         elif count == len(types):

@@ -1,0 +1,70 @@
+"""Prints an expression of a table after a change of a column's type.
+
+As in PostgreSQL, its constants keep their types, and its implicit casts become explicit. Its operators and functions are
+then chosen again. Releases read the old text under the new type, so that is done if the result would be invalid.
+"""
+
+from contextlib import suppress
+
+from exdbsql.engine.query.binder.definitions import ROW_REL, stored_expression
+from exdbsql.engine.query.binder.printing.deparse import deparse
+from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.bound.definition import BoundDefinition
+from exdbsql.engine.query.definitions.expression_checks import is_volatile
+from exdbsql.engine.query.semantics.scope import Scope, table_source
+from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
+from exdbsql.schema.model.canonical import canonical_text
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.expressions import referenced_columns
+from exdbsql.schema.model.stored_texts import StoredText
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.nested_types import is_user_defined
+from exdbsql.schema.types.sql_types import TEXT, VARCHAR
+from exdbsql.schema.types.type_names import stored_type_sql
+
+
+def retyped_text(stored: StoredText, table: str, before: Dictionary, after: Dictionary) -> str:
+    """The new text of a default, a check, a generated column or an index."""
+    old, new = before.tables[table], after.tables[table]
+    pairs = ({one.column(name).type.unconstrained for one in (old, new)} for name in referenced_columns(stored.text))
+    if any(len(types) > 1 and types != {TEXT, VARCHAR} for types in pairs):
+        with suppress(DataError, NotSupportedError, ProgrammingError):
+            typed = _with_implicit_casts(stored.text, table, before)
+            if "::" in typed and _is_replacement(typed, stored, table, after):
+                return typed
+    if "'" not in stored.text:
+        return stored.text
+    former = BoundDefinition(stored if stored.place == "index" else stored._replace(owner=old), before)
+    text = _with_typed_strings(former, BoundDefinition(stored, after))
+    return stored.text if text == stored.text or BoundDefinition(stored._replace(text=text), after).error else text
+
+
+def _is_replacement(typed: str, stored: StoredText, table: str, after: Dictionary) -> bool:
+    """Whether a text may take the place of a stored one, and means something else. Raises the errors of binding."""
+    value = stored_expression(typed, after, after.tables[table], ROW_REL, "a definition")[2]
+    if stored.place == "index" and is_volatile(value):
+        return False
+    if BoundDefinition(stored, after).error:
+        return True
+    return _with_implicit_casts(typed, table, after) != _with_implicit_casts(stored.text, table, after)
+
+
+def _with_implicit_casts(text: str, table: str, dictionary: Dictionary) -> str:
+    context, node, _ = stored_expression(text, dictionary, dictionary.tables[table], ROW_REL, "a definition")
+    scope = Scope(context)
+    scope.add(table_source(dictionary.tables[table], table, ROW_REL))
+    binder = ExpressionBinder(context, scope, QueryBinder(context), "a definition")
+    return canonical_text(deparse(binder, node, text, context.names, pretty=False), "")
+
+
+def _with_typed_strings(bound: BoundDefinition, other: BoundDefinition) -> str:
+    """The text with a cast for each string that another binding of it reads as another type."""
+    edits = {}
+    for start, old in bound.log.constants.items():
+        new, inner = other.log.constants.get(start, old), (old.element or old).unconstrained
+        if (other.error or new.name != old.name) and not (inner in (TEXT, VARCHAR) or is_user_defined(inner)):
+            edits[(end := bound.token(start).end), end] = f"::{stored_type_sql(old.unconstrained)}"
+    for node in (one.operand for one in bound.all(syntax.Cast) if isinstance(one.operand, syntax.String)):
+        edits.pop(((end := bound.token(node.start).end), end), None)
+    return bound.edited(edits)
