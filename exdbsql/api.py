@@ -36,6 +36,7 @@ from exdbsql.replication.joining import packed_definitions
 from exdbsql.replication.logged_sequences import ReplicatedSequences
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
+from exdbsql.replication.site_commands import SiteCommands
 from exdbsql.replication.storage_health import repairs_itself, storage_state
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.dictionary import Dictionary
@@ -372,6 +373,7 @@ def join_cluster(
         max_bytes=params.sync_msg_size,
         storage=storage,
         hub_only=params.hub_only,
+        confined=params.confined,
         **options,
     )
     engine.may_repair = True
@@ -391,7 +393,7 @@ def join_cluster(
         disk=storage,
         synchronised=synchronised,
         diverged=replication.diverged,
-        admissions=lambda: engine.dictionary.access.admissions,
+        confinement=SiteCommands(engine),
         definitions=lambda: packed_definitions(engine),
         first_command=None if seed is None else lambda: seed.pending_command(engine),
         restored=None if staged is None else staged.replicated_state(params),

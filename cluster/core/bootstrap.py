@@ -109,7 +109,10 @@ class Bootstrap:
         founds = c.phase != WAITING or self._is_free()  # else it tells no list, and nobody founds with it
         own = tuple(c.known[i] for i in sorted(c.own_list())) if founds else ()
         phase = RECOVERING if c.rollback.is_asking else c.phase  # it holds data, which rules out a successor
-        c.send(to, Hello(c.incarnation, c.cluster, phase, c.me, own, self._remembered(), c.lineage, round_, reply))
+        known = self._remembered()
+        if c.sites.is_gated(to):  # Without a leader, each site would get the list of all sites several times a second.
+            own, known = (), known.voters
+        c.send(to, Hello(c.incarnation, c.cluster, phase, c.me, own, known, c.lineage, round_, reply))
 
     def _is_free(self) -> bool:
         """Whether this node may take part in a first bootstrap."""

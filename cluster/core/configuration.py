@@ -4,6 +4,7 @@ During a joint membership change (R7), a set of nodes must satisfy both the old 
 therefore take a :class:`Configuration`, never a bare list of ranks.
 """
 
+from functools import cached_property
 from typing import NamedTuple
 
 
@@ -17,9 +18,7 @@ class Member(NamedTuple):
     """What the node weighs in a quorum; 0 is a learner that may still originate transactions."""
 
 
-class Configuration(NamedTuple):
-    """The member list that is in force, with the log index that put it there."""
-
+class _Lists(NamedTuple):
     log_index: int
     """Log index of the entry; 0 for the list that a cluster was founded with."""
     members: tuple[Member, ...]
@@ -27,6 +26,10 @@ class Configuration(NamedTuple):
     """The old list while a change is under way (R7), else None."""
     term: int = 0
     """Term of the entry; 0 for the list that a cluster was founded with."""
+
+
+class Configuration(_Lists):
+    """The member list that is in force, with the log index that put it there."""
 
     @property
     def is_joint(self) -> bool:
@@ -40,23 +43,33 @@ class Configuration(NamedTuple):
 
     def ids(self) -> frozenset[int]:
         """All nodes that take part: of the new list and, during a change, of the old one."""
-        every = {m.node_id for m in self.members}
-        if self.outgoing is not None:
-            every |= {m.node_id for m in self.outgoing}
-        return frozenset(every)
+        return self._ids
 
     def member(self, node_id: int) -> Member | None:
         """The member with this id. The new list takes precedence."""
-        for group in (self.members, self.outgoing or ()):
-            for m in group:
-                if m.node_id == node_id:
-                    return m
-        return None
+        return self._by_id.get(node_id)
 
     def rank(self, node_id: int) -> int:
         """The node's rank, the higher one while a change is under way; 0 for a stranger."""
-        groups = (self.members, self.outgoing or ())
-        return max((m.rank for g in groups for m in g if m.node_id == node_id), default=0)
+        return self._ranks.get(node_id, 0)
+
+    @cached_property
+    def voters(self) -> "Configuration":
+        """The same without the learners."""
+        outgoing = self.outgoing and tuple(m for m in self.outgoing if m.rank)
+        return self._replace(members=tuple(m for m in self.members if m.rank), outgoing=outgoing)
+
+    @cached_property
+    def _by_id(self) -> dict[int, Member]:
+        return {m.node_id: m for m in (*(self.outgoing or ()), *self.members)}
+
+    @cached_property
+    def _ids(self) -> frozenset[int]:
+        return frozenset(self._by_id)
+
+    @cached_property
+    def _ranks(self) -> dict[int, int]:
+        return dict(sorted((m.node_id, m.rank) for m in (*self.members, *(self.outgoing or ())) if m.rank))
 
 
 EMPTY = Configuration(0, ())

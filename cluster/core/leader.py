@@ -21,7 +21,7 @@ snapshot continues after a lost connection, because a large one might otherwise 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from typing import TYPE_CHECKING, Final
 
 import msgpack
@@ -197,8 +197,9 @@ class Leader:
         p.recovering = m.recovering
         if m.recovering and (p.mark == 0 or min(p.match, p.commit) >= p.mark) and self.accepts():
             c = self.core
-            c.append(Entry(c.term, RECOVERY, self._id_of(p), p.incarnation, 0, 0, b""))
-            p.mark = self._urgent = c.log.last_index
+            if c.sites.may_start(node_id := self._id_of(p)):
+                c.append(Entry(c.term, RECOVERY, node_id, p.incarnation, 0, 0, b""))
+                p.mark = self._urgent = c.log.last_index
 
     def _id_of(self, p: Progress) -> int:
         return next(i for i, q in self.progress.items() if q is p)
@@ -236,6 +237,7 @@ class Leader:
         includes_sites = c.now >= self._site_heartbeat_at
         if includes_sites:
             self._site_heartbeat_at = c.now + c.config.site_heartbeat_ms
+            c.sites.end_slow_snapshots()
         for node_id, p in self.progress.items():
             if node_id in c.present and (includes_sites or node_id not in c.sites.ids or p.state == PROBE):
                 c.send(node_id, beat)
@@ -476,8 +478,9 @@ class Leader:
         ):
             if c.membership.leaving or not c.repair.may_send:
                 return  # its successor has the state
-            self.begin_snapshot(p)
-            self.feed_snapshot(to, p)
+            if c.sites.may_start(to):
+                self.begin_snapshot(p)
+                self.feed_snapshot(to, p)
         elif p.state == PROBE:
             if not p.waiting:
                 p.waiting = True
@@ -541,7 +544,7 @@ class Leader:
     def begin_snapshot(self, p: Progress) -> None:
         """Capture the applied state for a follower."""
         index, term, configuration = self.core.snapshot_place()
-        p.transfer = Transfer(index, term, _with_head(configuration, self.core.port.pieces()))
+        p.transfer = Transfer(index, term, _with_head(configuration, self.core.port.pieces()), began_ms=self.core.now)
         p.state = SNAPSHOT
         if p.mark <= index:
             p.mark = 0  # a durable node holds all entries before its RECOVERY entry in memory, so that must come soon
@@ -585,14 +588,15 @@ class Leader:
 
     # ---- the backlog ----
 
-    def needed_from(self) -> int:
+    def needed_from(self, without: Container[int] = ()) -> int:
         """The lowest log index that a follower still needs."""
-        needs = (p.transfer.log_index if p.transfer else p.match for p in self._served())
+        needs = (p.transfer.log_index if p.transfer else p.match for p in self._served(without))
         return min(needs, default=self.core.log.last_index) + 1
 
-    def _served(self) -> list[Progress]:
+    def _served(self, without: Container[int]) -> list[Progress]:
         """The connected followers, and those that have lost their connection during or just after a snapshot."""
-        return [p for i, p in self.progress.items() if i in self.core.present or p.snapshot_bytes()]
+        present = self.core.present
+        return [p for i, p in self.progress.items() if (i in present or p.snapshot_bytes()) and i not in without]
 
     def _may_use_backlog(self, p: Progress) -> bool:
         """A durable node that recovers without a snapshot would hold the whole backlog in memory."""
@@ -600,18 +604,23 @@ class Leader:
         is_unfit = c.config.durable and p.recovering and not p.taken_bytes
         return p.next > c.log.base_index - len(self.backlog) and not is_unfit
 
-    def keep_backlog(self, last: int) -> None:
+    def keep_backlog(self, last: int, without: Container[int] = ()) -> None:
         """Keep the needed entries up to `last`, before the log drops them.
 
         The limit is four times the log's bounds, or else `backlog_bytes` more than the largest snapshot under way.
+        At the limit, the confined sites lose their entries first.
         """
         log, config, backlog = self.core.log, self.core.config, self.backlog
-        needed = self.needed_from()
+        needed = self.needed_from(without)
         backlog.drop_before(needed)
         size = log.size + backlog.size
         is_short = len(log) + len(backlog) <= 4 * config.compact_entries and size <= 4 * config.compact_bytes
-        if is_short or size <= config.backlog_bytes + max((p.snapshot_bytes() for p in self._served()), default=0):
+        if is_short or size <= config.backlog_bytes + max(
+            (p.snapshot_bytes() for p in self._served(without)), default=0
+        ):
             backlog.extend(log, max(needed, log.base_index + 1), last)
+        elif self.core.sites.confined and not without:
+            self.keep_backlog(last, self.core.sites.confined)
         else:
             backlog.clear()
 

@@ -182,6 +182,8 @@ class Membership:
             self.joiners.pop(m.node_id, None)
             if m.node_id in members:
                 self.goers.add(m.node_id)
+        elif m.member.rank and m.member.node_id in c.sites.confined:
+            return
         elif members.get(m.member.node_id) != m.member:
             if sender != m.member.node_id and m.member.node_id not in members:
                 return  # an operator changes members; to become one is a node's own wish

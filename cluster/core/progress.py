@@ -39,6 +39,7 @@ class Transfer:
     kept_bytes: int = 0
     made_bytes: int = 0
     total: int | None = None
+    began_ms: int = 0
     spent_bytes: int = 0
     """What the pieces count for that were sent since the last tick."""
     asked: int = -1

@@ -31,6 +31,8 @@ class QuorumRule:
 
     def is_quorum(self, configuration: Configuration, ids: Collection[int]) -> bool:
         """Whether these nodes are a quorum; of both lists while a change is under way (R7)."""
+        if self.callback is None:
+            configuration = configuration.voters
         if not self._in_one(configuration.members, ids):
             return False
         return configuration.outgoing is None or self._in_one(configuration.outgoing, ids)
@@ -71,6 +73,9 @@ def committed_index(rule: QuorumRule, configuration: Configuration, matches: lis
         matches: (node id, highest index that it is known to hold).
     """
     holders: set[int] = set()
+    if rule.callback is None:
+        voters = configuration.voters.ids()
+        matches = [one for one in matches if one[0] in voters]
     for node_id, match in sorted(matches, key=itemgetter(1, 0), reverse=True):
         holders.add(node_id)
         if rule.is_quorum(configuration, holders):

@@ -172,6 +172,8 @@ class Repair:
         if c.health.storage == DAMAGED and not m.is_blocked:
             return
         if follower.transfer is None and m.least_index <= c.applied and self.may_send and not c.membership.leaving:
+            if not c.sites.may_start(sender):
+                return
             p = self.transfers[sender] = Progress(0, m.incarnation, heard_ms=c.now, moved_ms=c.now)
             c.leading.begin_snapshot(p)
 

@@ -3,10 +3,13 @@
 from collections.abc import Callable
 
 from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.core.confinement import Confinement
 from exdbsql.cluster.core.quorum import QuorumCallback
 from exdbsql.cluster.core.ready import Marker, Saved
 from exdbsql.cluster.core.spool import IndexedSpool
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+
+_NO_SITES = Confinement()
 
 
 @lazy_dataclass(frozen=True)
@@ -26,6 +29,8 @@ class ReplicaConfig:
         heartbeat_ms: between heartbeats of a leader.
         site_heartbeat_ms: between its heartbeats to a site (``sites.py``).
         hub_only: this node is a site.
+        confined: this node is a confined site.
+        confinement: the rules for the confined sites among its peers.
         election_ms: a round of an election lasts for election_ms to 2 × election_ms, unless it has to adapt.
         leader_timeout_ms: the silence after which a connected leader is replaced, if it exceeds `election_ms`.
         stall_ms: a node without progress for so long is stalled (R19); 0 for no health states and fixed timeouts.
@@ -61,6 +66,8 @@ class ReplicaConfig:
     heartbeat_ms: int = 50
     site_heartbeat_ms: int = 1000
     hub_only: bool = False
+    confined: bool = False
+    confinement: Confinement = _NO_SITES
     election_ms: int = 300
     leader_timeout_ms: int = 0
     stall_ms: int = 0

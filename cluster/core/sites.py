@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from exdbsql.cluster.core.budget import Budget
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.messages import Hello
 
@@ -30,6 +31,14 @@ DOUBT_BEATS: Final = 2
 SLOWEST_BYTES_PER_MS: Final = 16
 """The rate that a site assumes for its link before it resends proposals."""
 
+START_BURST: Final = 16
+START_BEATS: Final = 10
+"""A confined site can cause `START_BURST` costly steps at once, and then one in so many heartbeat intervals."""
+
+SNAPSHOT_GRACES: Final = 5
+SNAPSHOT_BYTES_PER_MS: Final = 4
+"""After `SNAPSHOT_GRACES` times `resume_ms`, a confined site must take its snapshot at this rate."""
+
 
 class Sites:
     """One node's view of the sites.
@@ -44,6 +53,7 @@ class Sites:
         self.core = core
         self.ids: frozenset[int] = frozenset()
         self.confined: frozenset[int] = frozenset()
+        self._starts: dict[int, Budget] = {}
         self._announced = {core.id} if core.config.hub_only else set()
 
     def note(self, node_id: int, is_connected_site: bool) -> None:
@@ -55,7 +65,37 @@ class Sites:
         """Follow the ranks of the configuration."""
         self.ids = frozenset(i for i in self._announced if not self.core.configuration.rank(i))
 
+    def is_gated(self, node_id: int) -> bool:
+        """Whether this node or that one is a confined site."""
+        return self.core.config.confined or node_id in self.confined
+
+    def trusted(self) -> set[int]:
+        """The connected nodes that trust this one, and that it trusts."""
+        return set() if self.core.config.confined else self.core.present.keys() - self.confined
+
     # ---- on the leader ----
+
+    def may_start(self, node_id: int) -> bool:
+        """Count a snapshot, or an entry for a node's start or address. Return False if it must wait."""
+        if node_id not in self.confined:
+            return True
+        c = self.core
+        budget = self._starts.setdefault(
+            node_id, Budget(START_BURST - 1, 1 / (START_BEATS * c.config.site_heartbeat_ms))
+        )
+        if budget.wait_ms(c.now):
+            return False
+        budget.left -= 1
+        return True
+
+    def end_slow_snapshots(self) -> None:
+        """A transfer keeps old row versions, so a confined site must not hold one open."""
+        c = self.core
+        for node_id, p in (*c.leading.progress.items(), *c.repair.transfers.items()):
+            if (transfer := p.transfer) is not None and node_id in self.confined:
+                earned_ms = (transfer.made_bytes - transfer.kept_bytes) // SNAPSHOT_BYTES_PER_MS
+                if c.now > transfer.began_ms + SNAPSHOT_GRACES * c.config.resume_ms + earned_ms:
+                    p.probe()
 
     def silent(self) -> set[int]:
         """The connected sites that have stopped answering. Locks should not wait for the failure detector."""

@@ -63,7 +63,7 @@ class RollbackDetector:
     def on_connection_change(self, node_id: int) -> None:
         """Send the watermarks to a new peer, and schedule a higher one for this node."""
         c = self.core
-        if c.config.durable:
+        if c.config.durable and not c.sites.is_gated(node_id):
             self.is_due = True
             if node_id in c.present and self._known():
                 c.send(node_id, Watermarks(c.cluster, self.watermarks()))
@@ -76,7 +76,7 @@ class RollbackDetector:
         self.is_due = False
         mark = Watermark(c.log.term_at(c.applied) or 0, c.applied, c.id)
         if self._first is None:
-            self._first, self._unconfirmed = mark, set(c.present)
+            self._first, self._unconfirmed = mark, c.sites.trusted()
             self._confirm_until = c.now + 2 * c.config.election_ms
         if len(c.known) > 1:
             self._merge((mark,))
@@ -102,5 +102,5 @@ class RollbackDetector:
         merged = self.watermarks()
         if c.last_marker is not None and c.last_marker.cluster == c.cluster:
             c.marker = c.last_marker = c.last_marker._replace(watermarks=merged)
-        for node_id in sorted(c.present):
+        for node_id in sorted(c.sites.trusted()):
             c.send(node_id, Watermarks(c.cluster, merged))

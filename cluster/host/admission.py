@@ -7,6 +7,7 @@ from. The digests of initial dictionaries that this peer knows are then trusted 
 from collections.abc import Callable
 from typing import Final
 
+from exdbsql.cluster.core.budget import Budget
 from exdbsql.cluster.features import CONFINED_SITES, LOWEST_LEVEL, SUPPORTED_LEVEL, MemberLevels
 from exdbsql.cluster.host.hosted_machine import HostedMachine
 from exdbsql.cluster.replica.replica import Replica
@@ -96,7 +97,7 @@ class PeerAdmission:
 
     def judge_key(self, node_id: int, site_key: str | None) -> Refusal | None:
         """A node ID with an admission connects only with its key, and a site's certificate needs an admission."""
-        admission, core = self._machine.admissions().get(node_id), self._replica.core
+        admission, core = self._machine.confinement.admissions().get(node_id), self._replica.core
         if admission is None and site_key is None:
             return None
         if admission is None or core.config.hub_only:
@@ -111,6 +112,10 @@ class PeerAdmission:
             return None
         return Refusal("admission", f"site {node_id} {why}", refused_by=core.id)
 
+    def budget_of(self, site: int) -> Budget:
+        """The traffic that a confined site has left."""
+        return self._replica.gate.traffic[site]
+
     def _judge_level(self, hello: Hello, own: Hello) -> Refusal | None:
         """This node stops if its cluster still runs with a peer that is too old. As leader, it would cut that peer off."""
         active_level = self._replica.feature_level
@@ -122,6 +127,8 @@ class PeerAdmission:
     def admitted(self, hello: Hello) -> None:
         """A peer is let in: its dictionary is one that this cluster started from."""
         self.reasons.pop(hello.node_id, None)
+        if hello.site_key is not None:  # The runtime may not have seen its admission yet.
+            self._replica.core.sites.confined |= {hello.node_id}
         self._levels.learn(hello.node_id, hello.level, hello.known_levels)
         begins_alike = digest_of(hello.dictionary) == digest_of(self._schema_text)
         elsewhere = self._replica.core.begin_elsewhere

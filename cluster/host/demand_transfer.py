@@ -60,7 +60,10 @@ def follow_demand(runtime: "Runtime", demand: Demand, now: float) -> None:
     node_id, members = demand.dominant(server.requests, now), runtime.members()
     if node_id is None or node_id == runtime.node_id or not runtime.replica.core.configuration.rank(node_id):
         return
-    if runtime.replica.answering() >= members - status.sites and runtime.replica.core.health.judge.is_fit(node_id):
+    if (
+        runtime.replica.answering() >= members - status.sites - status.confined
+        and runtime.replica.core.health.judge.is_fit(node_id)
+    ):
         log.info("node %d transfers leadership to node %d, which requests most locks", runtime.node_id, node_id)
         demand.rest(now)
         runtime.locks.return_values()

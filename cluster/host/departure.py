@@ -79,7 +79,9 @@ class Departure:
         """What a node that wants to stop waits for, in words; else ""."""
         if not self.is_stopping or self._runtime.ready_loop.ended:
             return ""
-        others = sorted(self._runtime.status.present - self.also_stopping - {self._runtime.node_id})
+        others = sorted(
+            self._runtime.status.present - self._runtime.status.confined - self.also_stopping - {self._runtime.node_id}
+        )
         return (
             f"stop() to be called at all active nodes; not yet at: {', '.join(f'node {i}' for i in others) or 'none'}"
         )
@@ -94,7 +96,8 @@ class Departure:
     def stop_without_quorum(self) -> None:
         """Stop if there is no quorum and all connected nodes have requested it. The marker is kept."""
         runtime = self._runtime
-        if self.is_stopping and not runtime.replica.has_quorum() and self.also_stopping.issuperset(runtime.connected()):
+        trusted = runtime.replica.core.sites.trusted()
+        if self.is_stopping and not runtime.replica.has_quorum() and self.also_stopping.issuperset(trusted):
             runtime.finish()
 
     def close(self) -> None:
@@ -116,7 +119,7 @@ class Departure:
         runtime.locks.return_values()
         runtime.replica.leave()
         runtime.ready_loop.schedule_run()
-        runtime.ready_loop.call_later(timeout_s, self.step_out)
+        runtime.ready_loop.call_later(0 if runtime.params.confined else timeout_s, self.step_out)
 
     def taken_off(self) -> None:
         """This node is off the member list."""

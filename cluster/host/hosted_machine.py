@@ -1,15 +1,15 @@
 """Keeps the long work of a node's state machine out of an event loop that serves clients."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final
 
+from exdbsql.cluster.core.confinement import Confinement
 from exdbsql.cluster.core.health_states import HEALTHY
 from exdbsql.cluster.core.spool import Spool
 from exdbsql.cluster.replica.machine import CountedMachine
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.threads.strand import Strand
-from exdbsql.schema.model.admissions import Admission
 
 BRIEF_BYTES: Final = 16 * 1024
 """A command of this size is applied within a few milliseconds, unless it changes definitions."""
@@ -24,7 +24,7 @@ class HostedMachine(CountedMachine):
         is_locked: tells whether another thread holds the lock that a command needs.
         diverged: called when the state must no longer be served.
         definitions: encodes the current definitions.
-        admissions: gives the confined sites by node ID. A change replaces the mapping.
+        confinement: the rules for confined sites.
         storage_state: tells whether the files of the state are healthy, full or damaged.
         repairs_itself: tells whether the damaged files are being replaced without a snapshot.
     """
@@ -36,7 +36,7 @@ class HostedMachine(CountedMachine):
     is_locked: Callable[[], bool] = staticmethod(lambda: False)
     diverged: Callable[[], None] = staticmethod(lambda: None)
     definitions: Callable[[], bytes] = staticmethod(lambda: b"")
-    admissions: Callable[[], Mapping[int, Admission]] = staticmethod(dict)
+    confinement = Confinement()
 
     def apply(self, index: int, origin: Origin, command: bytes) -> object:
         """Apply one committed command."""

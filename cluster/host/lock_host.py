@@ -49,7 +49,7 @@ class NodeLockHost:
         """Adapt to the current leader and connections.
 
         A restarted node reclaims no locks. It is therefore served only when its former commits can no longer arrive.
-        A silent site and an excluded node count as disconnected.
+        A silent or confined site and an excluded node count as disconnected.
         """
         core, transport = self._core, self._ready_loop.transport
         if transport is None or self._ready_loop.ended:
@@ -57,7 +57,7 @@ class NodeLockHost:
         leads = core.leader == core.id
         if leads and core.term != self._term:
             self._term, self._term_start = core.term, core.log.last_index
-        absent = core.sites.silent().union(filter(core.health.is_excluded, core.present))
+        absent = core.sites.silent().union(core.sites.confined, filter(core.health.is_excluded, core.present))
         nodes = [one for one in (core.id, *transport.up_peers()) if one not in absent] if leads else []
         begun = [*filter(self._replica.has_begun, nodes)]
         self.awaits_incarnation = begun != nodes
@@ -158,8 +158,8 @@ class NodeLockHost:
         return self._core.term
 
     def members(self) -> Collection[int]:
-        """The ids of the cluster's members."""
-        return self._core.configuration.ids()
+        """The ids of the members that may hold locks."""
+        return self._core.configuration.ids() - self._core.sites.confined
 
     def position_for(self, node_id: int, at_least: int) -> int:
         """The commit index. A new leader does not know it yet, and assumes that its whole log is committed."""

@@ -18,6 +18,9 @@ from exdbsql.schema.errors import ProtocolError
 RESOLUTION_S: Final = 0.5
 """A connected member's lag is reported from this age on. A shorter one cannot be told from the delay of its report."""
 
+SITE_REPORT_S: Final = 1.0
+"""The least interval between the reports to a site."""
+
 MAX_HISTORY: Final = 1000
 
 
@@ -49,6 +52,7 @@ class MemberProgress:
         self.known = {node_id: Progress(VERSION)}
         self._node_id = node_id
         self._send = send
+        self._sites_at = 0.0
         self._members = {node_id: _Member(VERSION)}
         self._history: list[tuple[int, float]] = []
         """Increasing committed positions, each with the time at which this node learned of it."""
@@ -64,14 +68,24 @@ class MemberProgress:
         member = self._members.setdefault(node_id, _Member())
         member.version, member.commit, member.applied = frame[1:4]
 
-    def tick(self, now: float, commit: int, applied: int, members: Collection[int], connected: Collection[int]) -> None:
+    def tick(
+        self,
+        now: float,
+        commit: int,
+        applied: int,
+        members: Collection[int],
+        connected: Collection[int],
+        sites: Collection[int] = (),
+    ) -> None:
         """Report this node's positions and recompute `known`."""
         own, present = self._members[self._node_id], {self._node_id, *connected}
         own.commit, own.applied = commit, applied
         self._members = {one: self._members.get(one) or _Member() for one in present.union(members)}
         head = max(member.commit for member in self._members.values())
         self._record(head, now)
-        for node_id in connected:
+        if now >= self._sites_at:
+            self._sites_at, sites = now + SITE_REPORT_S, ()
+        for node_id in set(connected).difference(sites):
             member = self._members[node_id]
             if member.sent != (commit, applied) and self._send(node_id, [PROGRESS, VERSION, commit, applied]):
                 member.sent = commit, applied

@@ -48,6 +48,8 @@ def change_rank(replica: Replica, node_id: int, rank: int) -> None:
         replica.withdraw_change(node_id)  # somebody may have wished for another one, which waits
         return
     _refuse_unlinked(replica, node_id)
+    if rank and node_id in replica.core.sites.confined:
+        raise ClusterError(f"node {node_id} is a confined site, so it cannot vote")
     if node_id in replica.core.sites.ids:
         raise ClusterError(f"node {node_id} is hub_only, so it cannot vote", hint="Restart it without hub_only first.")
     changed = member._replace(rank=rank)

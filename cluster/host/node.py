@@ -12,13 +12,14 @@ raises an error.
 """
 
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, Final, cast
 
 from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.core.confinement import Confinement
 from exdbsql.cluster.core.health_states import DAMAGED, FULL, HEALTHY, STALLED
 from exdbsql.cluster.core.ready import Saved
 from exdbsql.cluster.host.attachment import Attachment, refuse_another_cluster
@@ -42,6 +43,7 @@ from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, ModeMask, w
 from exdbsql.cluster.replica.disk import LogDisk
 from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.cluster.replica.reports import (
+    confined_error,
     divergence_error,
     members_of,
     no_quorum_error,
@@ -64,7 +66,6 @@ from exdbsql.schema.errors import (
     NoQuorumError,
     OperationalError,
 )
-from exdbsql.schema.model.admissions import Admission
 from exdbsql.schema.threads.supervisor import PROCESS, Supervisor
 
 COMMAND_LIMIT: Final = FRAME_LIMIT // 4
@@ -98,7 +99,7 @@ class ClusterNode:
             of a quorum, the first time before `wait_ready` returns. An Error that it raises ends the node.
         diverged: called when the replicated state must not be served until the next call of `synchronised`.
         definitions: encodes the current definitions for a node of another cluster that wants to join.
-        admissions: gives the confined sites by node ID.
+        confinement: the rules for confined sites.
         first_command: gives a command that must be applied before the node is ready, or None once it has been. Several
             nodes may propose theirs, so the state machine must reject all but the first.
         restored: the state from a backup with which an in-memory node starts.
@@ -132,7 +133,7 @@ class ClusterNode:
         synchronised: Callable[[], object] = lambda: None,
         diverged: Callable[[], None] = lambda: None,
         definitions: Callable[[], bytes] = bytes,
-        admissions: Callable[[], Mapping[int, Admission]] = dict,
+        confinement: Confinement | None = None,
         first_command: Callable[[], bytes | None] | None = None,
         restored: Saved | None = None,
         peer_service: PeerService | None = None,
@@ -142,7 +143,7 @@ class ClusterNode:
         self.node_id = params.nodeId
         self._machine = HostedMachine(params.nodeId, state_machine, synchronised, first_command, sequences)
         self._machine.diverged, self._machine.definitions = diverged, definitions
-        self._machine.admissions = admissions
+        self._machine.confinement = confinement or Confinement()
         self._runtimes = RuntimeFactory(
             params,
             self._machine,
@@ -258,6 +259,11 @@ class ClusterNode:
     def refuse_when_over(self) -> None:
         """Raise ClusterStoppedError if `listen()` has returned."""
         self._listener.refuse_when_over()
+
+    def refuse_if_confined(self, what: str) -> None:
+        """Raise 42501 if this node is a confined site, whose hub would ignore the request."""
+        if self._runtimes.params.confined:
+            raise confined_error(self.node_id, what)
 
     # ---- the replicated log ----
 
@@ -414,7 +420,12 @@ class ClusterNode:
         """Send a request to another node's service without waiting. The result is its reply or an error."""
 
         def send(request: Request) -> None:
-            self._runtime.peer_calls.call(node_id, arguments, request.settle)
+            if self._runtime.replica.core.sites.is_gated(node_id):
+                request.settle(
+                    ClusterError(f"node {self.node_id if self.params.confined else node_id} is a confined site")
+                )
+            else:
+                self._runtime.peer_calls.call(node_id, arguments, request.settle)
 
         request = Request(send)
         self._listener.put(request)
@@ -441,6 +452,7 @@ class ClusterNode:
         runtime = self._runtime
         if runtime.replica.feature_level >= level:
             return
+        self.refuse_if_confined("activate a feature level")
         self.require_quorum()
         runtime.levels.require(level, runtime.members(), feature)
 
@@ -492,6 +504,7 @@ class ClusterNode:
             ClusterError: not all within `timeout` seconds.
             NoQuorumError: the quorum was lost.
         """
+        self.refuse_if_confined("enter a barrier")
         stay, wait = BarrierCall(self._listener), wait or Wait()
 
         def enter(request: Request) -> None:
@@ -539,6 +552,7 @@ class ClusterNode:
             OperationalError: the call was cancelled (57014); the node goes on waiting likewise.
         """
         self.refuse_in_callback("stop()")
+        self.refuse_if_confined("stop the cluster")
         listener = self._listener
         if listener.is_over:
             return

@@ -42,6 +42,7 @@ from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
 from exdbsql.cluster.replica.disk import DiskWriter, LogDisk
 from exdbsql.cluster.replica.file_spool import FileSpool
+from exdbsql.cluster.replica.gate import FRAMES_TO_SITES
 from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.cluster.replica.replica import Replica, ReplicaConfig
 from exdbsql.cluster.replica.reports import why_no_leader
@@ -158,7 +159,7 @@ class Runtime:
         self.goes_on = resumed is not None
         self.left_cluster = 0
         if resumed is None:
-            config = self._replica_config(marker_file.read(), debug)
+            config = replace(self._replica_config(marker_file.read(), debug), confinement=machine.confinement)
             left, is_durable = marker_file.read_left(), disk is not None
             if is_durable:
                 config = replace(
@@ -239,6 +240,7 @@ class Runtime:
             stall_ms=self.params.stall_timeout_ms,
             lazy=True,
             hub_only=self.params.hub_only,
+            confined=self.params.confined,
             debug=debug,
             quorum_callback=None if callback is None else partial(callbacks.decide, callback),
         )
@@ -412,7 +414,14 @@ class Runtime:
             self.coordinator.settle_orphans()
             self.coordinator.peers.tick(self.connected(), self.status.sites)
             self.apply_wait.ask_again()
-            self.progress.tick(loop.time(), self.status.commit, self.status.applied, self.members(), self.connected())
+            self.progress.tick(
+                loop.time(),
+                self.status.commit,
+                self.status.applied,
+                self.members(),
+                self.connected(),
+                self.status.sites,
+            )
             self.locks.service.tick()
             self.departure.stop_without_quorum()
             self.proposal_timeout.look(self.status.leader, loop.time(), self._why_no_leader)
@@ -559,10 +568,12 @@ class Runtime:
 
     def follow_admissions(self) -> None:
         """Act on a change of the admissions, or of the cluster that they must name."""
-        admissions, core = self._machine.admissions(), self.replica.core
+        admissions, core = self._machine.confinement.admissions(), self.replica.core
         if (admissions, core.cluster) != self._admissions and self._transport is not None:
             self._admissions, core.sites.confined = (admissions, core.cluster), frozenset(admissions)
             self._transport.review_keys()
+            if self.node_id in admissions and not self.params.confined:
+                log.warning("node %d has been admitted as a confined site: start it with confined = true", self.node_id)
             self._connect_to_peers()
 
     def _connect_to_peers(self) -> None:
@@ -610,6 +621,10 @@ class Runtime:
         """Handle a peer's frame. Raises ProtocolError if it is malformed."""
         if self.ready_loop.ended:
             return
+        if node_id in self.replica.core.sites.confined:
+            if (admitted := self.replica.gate.admit_frame(node_id, frame)) is None:
+                return
+            frame = admitted
         kind: int = frame[0]
         if kind == LOCKS:  # the lock host schedules a run if it uses the replica
             self.locks.service.receive(node_id, frame[1:])
@@ -656,6 +671,8 @@ class Runtime:
 
     def send_control(self, node_id: int, frame: Frame) -> bool:
         """Send over the control connection."""
+        if self.replica.core.sites.is_gated(node_id) and frame[0] not in FRAMES_TO_SITES:
+            return False
         return self._transport is not None and self._transport.send(node_id, frame)
 
     def applied(self) -> int:
@@ -663,9 +680,9 @@ class Runtime:
         return self.replica.core.applied
 
     def wait_applied_everywhere(self, settle: Callable[[object], None], among: Iterable[int] | None = None) -> None:
-        """Call `settle` when the active members, or those `among` them, have applied what this node has by now."""
+        """Call `settle` when the trusted members, or those `among` them, have applied what this node has by now."""
         core = self.replica.core
-        awaited = core.configuration.ids().intersection(core.present, core.present if among is None else among)
+        awaited = core.configuration.ids().intersection(core.present, core.sites.trusted() if among is None else among)
         self.ready_loop.tell_now()
         for site in awaited & core.sites.ids:
             if self.replica.hasten(site, core.applied):
@@ -699,7 +716,7 @@ class Runtime:
 
     def admission_of(self, node_id: int) -> Admission | None:
         """The admission of a confined site, even a removed or suspended one, or None for a trusted node."""
-        return self._machine.admissions().get(node_id)
+        return self._machine.confinement.admissions().get(node_id)
 
     def neighbours(self) -> frozenset[int]:
         """The other members that this node is meant to be connected to, whether or not they are online."""

@@ -13,6 +13,7 @@ Only log entries change this state, so it is identical on all nodes (R2).
 - Feature level: the highest activated level applies (cluster/features.py).
 """
 
+from collections import defaultdict, deque
 from typing import Any, Final
 
 import msgpack
@@ -24,6 +25,8 @@ from exdbsql.cluster.replica.lock_epochs import EPOCH, Epoch
 from exdbsql.schema.errors import ProtocolError
 
 KEPT_VERDICTS: Final = 10_000
+KEPT_SITE_VERDICTS: Final = 64
+"""The gate marks the verdicts of a confined site with a third field. They displace only that site's earlier ones."""
 CHECKED: Final = frozenset({MEETING, VERDICT, FENCE})
 """Kinds of the cluster's own entries that any node proposes, and whose content must be readable."""
 BARRIER, BARRIER_EXIT, STOP, STOP_DONE = "barrier", "barrier exit", "stop", "stop done"
@@ -72,7 +75,7 @@ def is_sound(kind: int, data: bytes) -> bool:
         return value in (BARRIER, STOP, STOP_DONE)
     if kind == FENCE:
         return type(value) is int and value >= 0
-    return isinstance(value, list) and [type(v) for v in value] == [str, bool]
+    return isinstance(value, list) and [type(v) for v in value] in ([str, bool], [str, bool, bool])
 
 
 def check_entries(entries: tuple[Entry, ...]) -> None:
@@ -102,6 +105,8 @@ class Agreements:
         self.stopped: dict[int, int] = {}
         """Node -> its last incarnation that a common stop has ended."""
         self.verdicts: dict[str, bool] = {}
+        self._decided: defaultdict[tuple[int, ...], deque[str]] = defaultdict(deque)
+        """The operations in log order: under (node,) for a confined site, and under () for all other nodes."""
         self.first_epochs: dict[int, Epoch] = {}
         """Node -> its first lock epoch that has not ended."""
         self.feature_level = 0
@@ -165,13 +170,17 @@ class Agreements:
 
     def judge(self, entry: Entry) -> tuple[str, bool, bool]:
         """A VERDICT entry. Returns (operation, the verdict that counts, whether this entry brought it)."""
-        operation, commit = msgpack.unpackb(entry.data)
+        operation, commit, *mark = msgpack.unpackb(entry.data)
         first = operation not in self.verdicts
         if first:
-            self.verdicts[operation] = commit
-            if len(self.verdicts) > KEPT_VERDICTS:
-                del self.verdicts[next(iter(self.verdicts))]
+            self._record(operation, commit, *([entry.node_id] if mark else []))
         return operation, self.verdicts[operation], first
+
+    def _record(self, operation: str, commit: bool, *site: int) -> None:
+        self.verdicts[operation], decided = commit, self._decided[site]
+        decided.append(operation)
+        if len(decided) > (KEPT_SITE_VERDICTS if site else KEPT_VERDICTS):
+            del self.verdicts[decided.popleft()]
 
     def to_wire(self) -> list[Any]:
         """Encode the state for a snapshot. An active level comes first, so that a node of level 0 refuses it."""
@@ -182,7 +191,7 @@ class Agreements:
             [[*caller, numbers] for caller, numbers in sorted(self.inside.items())],
             [[i, *e] for i, e in sorted(self.asked_to_stop.items())],
             sorted(self.stopped.items()),
-            [[operation, commit] for operation, commit in self.verdicts.items()],
+            [[name, self.verdicts[name], *site] for site, names in sorted(self._decided.items()) for name in names],
             *([node_id, *epoch] for node_id, epoch in sorted(self.first_epochs.items())),
         ]
 
@@ -197,6 +206,7 @@ class Agreements:
         made.inside = {(i, inc): list(numbers) for i, inc, numbers in wire[0]}
         made.asked_to_stop = {i: (inc, number) for i, inc, number in wire[1]}
         made.stopped = dict(wire[2])
-        made.verdicts = dict(wire[3])
+        for verdict in wire[3]:
+            made._record(*verdict)
         made.first_epochs = {node_id: (term, serial) for node_id, term, serial in wire[4:]}
         return made

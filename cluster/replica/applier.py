@@ -113,7 +113,7 @@ class Applier:
                 members = self._members_at(index)
                 self.duplicates.keep(members)
                 self.fenced = True
-                self._let_out(self.agreements.release(members))
+                self._let_out(self.agreements.release(self._trusted_at(index)))
             elif entry.kind == RECOVERY:
                 self.agreements.started_again(entry.node_id, entry.incarnation)
             elif entry.kind == FENCE:
@@ -168,7 +168,7 @@ class Applier:
         elif number:
             self._exit(entry, number, bool(entered))
         elif entry.kind == MEETING and not self.agreements.activate(entry):
-            self._let_out(self.agreements.enter(entry, self._members_at(index)))
+            self._let_out(self.agreements.enter(entry, self._trusted_at(index)))
             if self.stop_index is None and self._is_stopped():
                 self.stop_index = index
         else:
@@ -186,6 +186,9 @@ class Applier:
     def _members_at(self, index: int) -> frozenset[int]:
         configurations = [c for c in self.core.configurations if c.log_index <= index]
         return configurations[-1].ids() if configurations else frozenset()
+
+    def _trusted_at(self, index: int) -> frozenset[int]:
+        return self._members_at(index).difference(self.core.config.confinement.admissions())
 
     def _let_out(self, released: list[tuple[int, int, int]]) -> None:
         for node_id, incarnation, number in released:

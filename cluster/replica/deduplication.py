@@ -144,8 +144,9 @@ class Deduplicator:
     def record(self, entry: Entry, committed: bool) -> None:
         """Record the outcome of an admitted entry."""
         name = (entry.node_id, entry.incarnation, entry.number)
+        if name not in self._outcomes:  # A confined site can repeat a forgotten incarnation.
+            self._order.append(name)
         self._outcomes[name] = committed
-        self._order.append(name)
         if len(self._order) > KEPT_OUTCOMES:
             self._forget(self._order.popleft())
 

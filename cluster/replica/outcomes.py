@@ -175,6 +175,8 @@ class OutcomeCheck:
         value = self.hash.at(confirmed)
         report = Outcomes(core.cluster, core.applied, self.hash.value, 0 if value is None else confirmed, value or 0)
         for node_id, peer in self._peers.items():
+            if core.config.confined or (node_id in core.sites.confined and core.now < peer.sent_ms + REPEAT_MS):
+                continue
             repeat_ms = SITE_REPEAT_MS if core.config.hub_only or node_id in core.sites.ids else REPEAT_MS
             if report != peer.sent or core.now >= peer.sent_ms + repeat_ms:
                 peer.sent, peer.sent_ms = report, core.now

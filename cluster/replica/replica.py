@@ -36,6 +36,7 @@ from exdbsql.cluster.replica.agreements import (
 )
 from exdbsql.cluster.replica.applier import Applier
 from exdbsql.cluster.replica.fencing import OwnIncarnation
+from exdbsql.cluster.replica.gate import Gate
 from exdbsql.cluster.replica.lock_epochs import EPOCH, NO_EPOCH, Epoch
 from exdbsql.cluster.replica.long_log import replay_spooled
 from exdbsql.cluster.replica.outbox import Outbox, batches
@@ -62,6 +63,7 @@ class Replica:
         """Whether the last turn postponed applying. The next turn applies even if it has messages, as during a snapshot."""
         self.applier = Applier(config, state_machine, self._outbox)
         self.core = self.applier.core = Core(config, self.applier)
+        self.gate = Gate(self.core)
         self._own = OwnIncarnation(self.core)
         if config.saved is not None:
             self.config = self.core.config = replace(config, saved=None)  # it may be large
@@ -94,7 +96,7 @@ class Replica:
 
     def while_working(self, now_ms: int, has_progressed: bool) -> list[tuple[int, Message]]:
         """Replace `tick` while the host waits for a save or an apply. Return the messages to send at once."""
-        return self.core.long_work.messages(now_ms, has_progressed)
+        return self.gate.outgoing(self.core.long_work.messages(now_ms, has_progressed))
 
     def step(self, sender: int, message: Message) -> None:
         """A message from a peer whose id the transport has verified.
@@ -102,6 +104,10 @@ class Replica:
         Raises:
             ProtocolError: it holds an entry of the cluster's own that no node can read; nothing has changed then.
         """
+        if sender in self.core.sites.confined:
+            if (admitted := self.gate.admit(sender, message)) is None:
+                return
+            message = admitted
         self.has_ready = True
         if isinstance(message, Propose):
             self._on_propose(sender, message)
@@ -172,7 +178,8 @@ class Replica:
                     self.has_ready = True  # the next turn has the marker and the messages
                     return Ready(None, save, False, [], [], [])
                 core.persistence.marker = core.marker
-        ready = Ready(core.marker, save, core.remove_marker, core.out, applier.outcomes, core.events)
+        out = self.gate.outgoing(core.out) if core.sites.confined else core.out
+        ready = Ready(core.marker, save, core.remove_marker, out, applier.outcomes, core.events)
         if core.remove_marker:
             core.holds_what_it_promised = False  # the disk stays erased
         core.marker, core.remove_marker, core.out, core.events = None, False, [], []
@@ -249,7 +256,7 @@ class Replica:
 
     def missing_in_barrier(self) -> list[int]:
         """The sorted ids of the members that a pending barrier waits for. Callable from any thread."""
-        members = self.core.configuration.ids()
+        members = self.core.configuration.ids() - self.core.sites.confined
         inside = members.intersection(node_id for node_id, _ in list(self.applier.agreements.inside))
         return sorted(members - inside) if inside else []
 
@@ -535,7 +542,7 @@ class Replica:
         active = {i: p.incarnation for i, p in core.leading.progress.items() if i in core.present}
         active[core.id] = core.incarnation
         asked = {i: incarnation for i, (incarnation, _) in agreements.asked_to_stop.items()}
-        members = core.configuration.ids()
+        members = core.configuration.ids() - core.sites.confined
         if core.log.last_index > core.applied or any(asked.get(i) != active[i] for i in active if i in members):
             return False
         self._append(
@@ -547,7 +554,7 @@ class Replica:
         """A leader stays until everybody connected knows that the end is committed."""
         core = self.core
         if core.role == LEADER:
-            active = core.configuration.ids().intersection(core.present)
+            active = core.configuration.ids().intersection(core.sites.trusted())
             if any(p.commit < index for i, p in core.leading.progress.items() if i in active):
                 return
         core.remove_marker = not self.config.durable

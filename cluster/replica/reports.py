@@ -9,7 +9,8 @@ from exdbsql.cluster.core.phases import IN_CLUSTER
 from exdbsql.cluster.information import ClusterState, MemberInfo, QuorumReport
 from exdbsql.cluster.replica.status import ReplicaStatus
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.schema.errors import ClusterError, NoQuorumError
+from exdbsql.schema.errors import ClusterError, NoQuorumError, ProgrammingError
+from exdbsql.schema.sqlstate import INSUFFICIENT_PRIVILEGE
 
 Silences = Mapping[int, float]
 """Node id -> for how long a connected node has not answered, in s."""
@@ -181,3 +182,12 @@ def read_transaction_id(text: str) -> Origin:
         return Origin(int(node_id), int(incarnation, 16), int(number))
     except ValueError:
         raise ClusterError(f"{text!r} is not a valid transaction id", hint="It looks like 0-1f3a-17.") from None
+
+
+def confined_error(node_id: int, what: str) -> ProgrammingError:
+    """The error for something that only a trusted node can do."""
+    return ProgrammingError(
+        f"node {node_id} is a confined site, and cannot {what}",
+        sqlstate=INSUFFICIENT_PRIVILEGE,
+        hint="Run the statement on the hub.",
+    )

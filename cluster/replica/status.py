@@ -60,13 +60,14 @@ class ReplicaStatus:
     divergence: OutcomesDiffer | None = None
     unlinked: frozenset[int] = frozenset()
     sites: frozenset[int] = frozenset()
+    confined: frozenset[int] = frozenset()
     health: Mapping[int, str] = field(default_factory=dict)
     lost: frozenset[int] = frozenset()
 
     @property
     def awaited(self) -> frozenset[int]:
         """The members for which other nodes may wait."""
-        return self.present - self.lost
+        return self.present - self.lost - self.confined
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,6 +129,7 @@ def status_of(core: Core, caught_up: bool, may_propose: bool, divergence: Outcom
         divergence=divergence,
         unlinked=core.sites.unlinked(),
         sites=core.sites.ids,
+        confined=core.sites.confined,
         health={member.node_id: core.health.state_of(member.node_id) for member in count.present},
         lost=core.health.lost(),
     )

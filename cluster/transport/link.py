@@ -13,11 +13,13 @@ import os
 import socket
 import struct
 import sys
+from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from time import monotonic
 from typing import Any, Final, Protocol, cast
 
+from exdbsql.cluster.core.budget import Budget
 from exdbsql.cluster.threads.event_loop import READ_BYTES, EventLoop, Selector
 from exdbsql.cluster.threads.strand import Strand
 from exdbsql.cluster.transport.frames import PING, PONG
@@ -29,6 +31,12 @@ log = logging.getLogger("exdbsql.cluster")
 
 UNSENT_LIMIT: Final = 1024 * 1024 * 1024
 """Bytes that may wait for a peer that does not read; above, the link is given up."""
+
+SITE_UNSENT_LIMIT: Final = 64 * 1024 * 1024
+"""The same for a confined site, apart from the latest write."""
+
+FRAME_COST: Final = 16 * 1024
+"""The bytes that each frame adds to the traffic of a confined site. Its data is also read in slices of this size."""
 
 QUEUED_LIMIT: Final = 4 * 1024 * 1024
 """A link stops reading when so many of its bytes have had to wait for the strand, until the strand has taken them."""
@@ -119,6 +127,7 @@ class Link(asyncio.Protocol):
         addr: the address that was dialled.
         proof: the exchange that proves the cluster secret, if one has begun.
         site: the node ID and the key in the other end's certificate, if that is a confined site's.
+        budget: the traffic that such a site has left, after the handshake.
         was_admitted: the handshake has succeeded.
         node_id: the node at the other end, or -1 until the handshake has told.
         incarnation: the incarnation at the other end.
@@ -136,6 +145,8 @@ class Link(asyncio.Protocol):
         self.addr = ""
         self.proof: Proof | None = None
         self.site: tuple[int, str] | None = None
+        self.budget: Budget | None = None
+        self._slices: deque[bytes] = deque()
         self.was_admitted = False
         self.node_id = -1
         self.incarnation = 0
@@ -244,6 +255,9 @@ class Link(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         self._traffic.received += len(data)
         self.last_heard = monotonic()
+        if self.site is not None:
+            self._meter(data)
+            return
         self._strand.run_in_turn(self._take, data)
         if self._strand.is_busy:
             self._queued += len(data)
@@ -253,14 +267,35 @@ class Link(asyncio.Protocol):
                     self.transport.pause_reading()
                     self._strand.run_in_turn(self._resume_reading)
 
+    def _meter(self, data: bytes) -> None:
+        is_waiting = bool(self._slices)
+        self._slices.extend(data[at : at + FRAME_COST] for at in range(0, len(data), FRAME_COST))
+        if not is_waiting:
+            self._strand.run_in_turn(self._take_slices)
+        if len(self._slices) > QUEUED_LIMIT // FRAME_COST and not self.transport.is_closing():
+            self.transport.pause_reading()
+
+    def _take_slices(self) -> None:
+        """Handle a confined site's data as far as its budget allows, and the rest later."""
+        while self._slices and not (self._is_deaf or self.closed.done()):
+            if self.budget is not None and (wait_ms := self.budget.wait_ms(1000 * monotonic())):
+                self._strand.call_later(wait_ms / 1000, self._take_slices)
+                return
+            data, self.reader.inflated = self._slices.popleft(), 0
+            count = self._take(data)
+            if self.budget is not None:
+                self.budget.left -= len(data) + self.reader.inflated + count * FRAME_COST
+        self._resume_reading()
+
     def _resume_reading(self) -> None:
         if not self.transport.is_closing():
             self.transport.resume_reading()
 
-    def _take(self, data: bytes) -> None:
-        """Handle the frames. If the strand was busy, the other end may have closed the connection since."""
+    def _take(self, data: bytes) -> int:
+        """Handle and count the frames. If the strand was busy, the other end may have closed the connection since."""
+        frames: list[Frame] = []
         try:
-            for frame in self.reader.feed(data):
+            for frame in (frames := self.reader.feed(data)):
                 kind: int = frame[0]
                 if self._is_deaf:
                     continue
@@ -279,6 +314,7 @@ class Link(asyncio.Protocol):
         except Exception:
             log.exception("internal error while reading from %s", self.peer_name)
             self.abort()
+        return len(frames)
 
     def send(self, frame: list[Any]) -> None:
         """Send one frame, together with the others of this turn of the loop. Nothing happens on a closed link."""
@@ -344,7 +380,11 @@ class Link(asyncio.Protocol):
             data = data[sent:]
         self._is_clear = False
         self._transport.write(data)
-        if self._transport.get_write_buffer_size() > UNSENT_LIMIT:
+        limit = UNSENT_LIMIT
+        if self.budget is not None:
+            self.budget.left -= len(data)
+            limit = SITE_UNSENT_LIMIT + len(data)
+        if self._transport.get_write_buffer_size() > limit:
             log.warning("closing the connection with %s: the peer is not reading", self.peer_name)
             self.abort()
 

@@ -27,6 +27,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final, Protocol
 
+from exdbsql.cluster.core.budget import Budget
 from exdbsql.cluster.parameters import TcpParameters
 from exdbsql.cluster.threads import event_loop
 from exdbsql.cluster.threads.strand import Strand
@@ -48,7 +49,14 @@ from exdbsql.cluster.transport.peer import Peer
 from exdbsql.cluster.transport.secret import ANY_NODE, UNAUTHENTICATED_LIMIT, AcceptorProof, DiallerProof, Proof
 from exdbsql.cluster.transport.sockets import Sockets, is_local, remove_socket
 from exdbsql.cluster.transport.tls import site_of_peer
-from exdbsql.cluster.transport.wire import FRAME_LIMIT, HANDSHAKE_LIMIT, Frame, encode_frame
+from exdbsql.cluster.transport.wire import (
+    FRAME_LIMIT,
+    HANDSHAKE_LIMIT,
+    SITE_FRAME_LIMIT,
+    SITE_MESSAGE_LIMIT,
+    Frame,
+    encode_frame,
+)
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, ProtocolError
 
@@ -68,6 +76,9 @@ MAX_STRANGERS: Final = 128
 
 MANY_REFUSALS: Final = 1000
 """So many different ones are remembered: what a stranger says is in them."""
+
+CONNECTION_COST: Final = 4 * 1024 * 1024
+"""The bytes that each connection adds to the traffic of a confined site."""
 
 RARE_DIAL_S: Final = 10.0
 """The pause between attempts to reach a node that may be a site. Any node dials the voters itself."""
@@ -89,6 +100,10 @@ class AdmissionPolicy(Protocol):
 
     def judge_key(self, node_id: int, site_key: str | None) -> Refusal | None:
         """Return the refusal for a peer that has this key as a confined site, or that claims to be trusted."""
+        ...
+
+    def budget_of(self, site: int) -> Budget:
+        """The traffic that a confined site has left."""
         ...
 
     def admitted(self, hello: Hello) -> None:
@@ -259,13 +274,8 @@ class TcpTransport:
         """Close the connections that the admissions no longer allow."""
         for peer in list(self._peers.values()):
             if peer.links() and self._acceptor.judge_key(peer.node_id, peer.site_key()) is not None:
-                self.disconnect(peer.node_id)
-
-    def disconnect(self, node_id: int) -> None:
-        """Close all connections with a node at once."""
-        peer = self._peer(node_id)
-        peer.drop_links()
-        self._mark_down(peer)
+                peer.drop_links()
+                self._mark_down(peer)
 
     def is_up(self, node_id: int) -> bool:
         """Whether frames go through to this node."""
@@ -627,8 +637,7 @@ class TcpTransport:
             return
         hello = read_hello(frame)
         if link.site is not None:
-            if hello.node_id != link.site[0] or not hello.hub_only or hello.channel not in (CONTROL, *SITE_CHANNELS):
-                why = f"the certificate is valid only for node {link.site[0]} with hub_only"
+            if why := self._site_refusal(link.site[0], hello):
                 self._refuse(link, Refusal("admission", why, refused_by=self.node_id), link.site[0])
                 return
             hello = replace(hello, addr="", digests=(), lineage=(), known_levels=(), site_key=link.site[1])
@@ -645,10 +654,20 @@ class TcpTransport:
         if refusal is not None:
             self._refuse(link, refusal, hello.node_id)
         elif peer.links() and peer.incarnation != hello.incarnation:
+            if link.site is not None:
+                self._acceptor.budget_of(hello.node_id).left -= CONNECTION_COST
             link.deciding = True
             self._spawn(self._settle_taken_id(link, hello, peer))
         else:
             self._welcome(link, hello)
+
+    def _site_refusal(self, site: int, hello: Hello) -> str:
+        if hello.node_id != site or not hello.hub_only or hello.channel not in (CONTROL, *SITE_CHANNELS):
+            return f"the certificate is valid only for node {site} with hub_only"
+        budget = self._acceptor.budget_of(site)
+        if budget.wait_ms(1000 * self._loop.time()):
+            return f"site {site} exceeds its limit on traffic"
+        return ""
 
     def _refuse(self, link: Link, refusal: Refusal, node_id: int = -1) -> None:
         self._say(f"refused {link.peer_host}: {refusal.message}", node_id)
@@ -694,6 +713,10 @@ class TcpTransport:
         link.node_id, link.incarnation, link.channel = hello.node_id, hello.incarnation, hello.channel
         link.was_admitted = True
         link.reader.limit = FRAME_LIMIT
+        if link.site is not None:
+            link.reader.limit = SITE_FRAME_LIMIT if hello.channel == SITE_CHANNELS[1] else SITE_MESSAGE_LIMIT
+            link.budget = self._acceptor.budget_of(hello.node_id)
+            link.budget.left -= CONNECTION_COST
         if self._direct_polling is not None and hello.channel == CONTROL:
             link.poll_directly(self._direct_polling)
         peer = self._peer(hello.node_id)

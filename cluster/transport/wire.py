@@ -24,6 +24,12 @@ HANDSHAKE_LIMIT: Final = 4 * 1024 * 1024
 FRAME_LIMIT: Final = 256 * 1024 * 1024
 """Bytes of the largest frame between nodes that know each other."""
 
+SITE_FRAME_LIMIT: Final = 16 * 1024 * 1024
+"""The same from a confined site, on its connection for exchanges."""
+
+SITE_MESSAGE_LIMIT: Final = 256 * 1024
+"""The same on its other connections."""
+
 COMPRESS_FROM: Final = 512
 """Bodies below so many bytes are never compressed: it would cost more than it saves."""
 
@@ -55,10 +61,11 @@ def encode_frame(frame: Frame, compression_level: int = 0) -> bytes:
 class FrameReader:
     """Cuts a stream of bytes into frames; feed it whatever arrives."""
 
-    __slots__ = ("_buffer", "_needed", "limit")
+    __slots__ = ("_buffer", "_needed", "inflated", "limit")
 
     def __init__(self, limit: int = HANDSHAKE_LIMIT) -> None:
         self.limit = limit
+        self.inflated = 0  # the bytes that decompression has produced
         self._buffer = bytearray()
         self._needed = 4  # bytes in the buffer before it is worth looking at again
 
@@ -103,6 +110,7 @@ class FrameReader:
     def _decode(self, body: bytes, compressed: bool) -> Frame:
         if compressed:
             body = _inflate(body, self.limit)
+            self.inflated += len(body)
         try:
             frame = _unpack(body, strict_map_key=False, ext_hook=_refuse_extension)
         except (ValueError, TypeError, RecursionError, msgpack.UnpackException) as error:

@@ -14,11 +14,13 @@ class Holding(NamedTuple):
         serial: the number of the request.
         intervals: the ranges that the node may still use, including their used parts.
         granted: the range that the request has added. It may be empty.
+        used: the values that a confined site has taken or skipped since the latest reset.
     """
 
     serial: int = 0
     intervals: tuple[Interval, ...] = ()
     granted: range = range(0)
+    used: int = 0
 
 
 class Ledger(NamedTuple):
@@ -45,7 +47,7 @@ class Ledger(NamedTuple):
     def to_wire(self) -> list[Any]:
         """The form in a snapshot."""
         holdings = [
-            [node_id, one.serial, one.intervals, range_to_wire(one.granted)]
+            [node_id, one.serial, one.intervals, range_to_wire(one.granted), *([one.used] if one.used else [])]
             for node_id, one in sorted(self.holdings.items())
         ]
         return [*self[:-2], range_to_wire(self.free), holdings]
@@ -55,8 +57,8 @@ def ledger_from_wire(wire: list[Any]) -> Ledger:
     """The inverse of `Ledger.to_wire`."""
     cluster, resets, reset_by, reset_to, is_owed, free, held = wire
     holdings = {
-        node_id: Holding(serial, tuple((low, high) for low, high in intervals), range(*granted))
-        for node_id, serial, intervals, granted in held
+        node_id: Holding(serial, tuple((low, high) for low, high in intervals), range(*granted), *used)
+        for node_id, serial, intervals, granted, *used in held
     }
     return Ledger(cluster, resets, reset_by, reset_to, is_owed, range(*free), holdings)
 

@@ -138,10 +138,12 @@ class _Snapshot:
         node.refuse_in_callback("backup()")
         if replication.is_detached:
             raise ClusterError("a detached node cannot back up all nodes")
+        node.refuse_if_confined("back up all nodes")
         if node.status().unlinked:
             raise ClusterError("a hub_only node cannot back up all nodes", hint="Take this backup on a voter.")
         replication.require_quorum()
-        peers = [member.node_id for member in node.quorum_report().members if not member.is_self]
+        omitted = {node.node_id, *self._engine.dictionary.access.admissions}
+        peers = [member.node_id for member in node.quorum_report().members if member.node_id not in omitted]
         for peer in peers:
             self._stack.callback(node.send_to_peer, peer, ["end", token])
             _ask(node, peer, "expect", token)

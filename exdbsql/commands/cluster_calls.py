@@ -142,14 +142,18 @@ class NodeCalls:
             raise BusyError(f"cannot {what}: this connection has an open {why}", hint="Commit or roll back first.")
         self._session.renew()
 
+    def _require_operator(self, what: str) -> None:
+        self._session.require_superuser(what)
+        self._node.refuse_if_confined(what)
+
     def force_recovery(self) -> str:
         """Start a new cluster from this node's data and describe the possible data loss."""
-        self._session.require_superuser("force recovery")
+        self._require_operator("force recovery")
         return str(self._node.operator.force_go_on())
 
     def remove_node(self, node_id: int) -> None:
         """Remove a permanently unavailable member, or shut out a confined site."""
-        self._session.require_superuser("remove a node")
+        self._require_operator("remove a node")
         if self.replication.can_commit():
             self.catch_up()  # another node may have admitted it just now
         if node_id in self._database.engine.dictionary.access.admissions:
@@ -160,7 +164,7 @@ class NodeCalls:
         """Make a node a confined site of this cluster, or change its admission."""
         from exdbsql.schema.credentials.site_keys import key_text, load_key
 
-        self._session.require_superuser("admit a site")
+        self._require_operator("admit a site")
         key = wanted.key and key_text(load_key(wanted.key))
         self.catch_up()
         self._node.operator.check_admission(wanted.node_id)
@@ -177,12 +181,12 @@ class NodeCalls:
 
     def set_rank(self, node_id: int, rank: int) -> None:
         """Give a member another rank."""
-        self._session.require_superuser("change a rank")
+        self._require_operator("change a rank")
         self._node.operator.set_rank(node_id, rank)
 
     def upgrade(self) -> None:
         """Activate this version's feature level. Raises NotSupportedError if a member lacks it."""
-        self._session.require_superuser("upgrade the cluster")
+        self._require_operator("upgrade the cluster")
         if self.replication.is_detached:
             raise ClusterError("a detached node cannot upgrade its cluster")
         self.replication.wait_member()

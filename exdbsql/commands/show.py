@@ -340,6 +340,8 @@ def _have_forgotten(report: QuorumReport, state: str) -> bool:
 def _may_write(calls: NodeCalls, state: str, *, has_quorum: bool) -> str:
     if state in ("detached", "diverged", "stopped") and calls.replication.is_detached:  # by its own wish
         return "on this node alone"
+    if calls.replication.confined:
+        return "no: this node is a confined site"
     return "yes" if has_quorum and state == "ready" and calls.replication.node.health() != STALLED else "no"
 
 

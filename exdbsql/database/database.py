@@ -316,7 +316,7 @@ class Database:
     def catch_up(self) -> None:
         """Wait until this node has applied what is committed on any node. It raises what `require_quorum` raises."""
         if self.replication is not None:
-            self.replication.require_quorum()
+            self.replication.reach_quorum()
             self.replication.read_mark()
 
     # --- the end -----------------------------------------------------------------------------------------------------

@@ -102,6 +102,7 @@ class Replication:
         max_rows, max_bytes: limits of one snapshot chunk. 0 bytes selects the default.
         start_timeout_s: how long the first use of a replicated table waits for membership.
         hub_only: whether the node starts as a site.
+        confined: whether it starts as a confined one.
 
     Attributes:
         node: the cluster node, after `attach_node`.
@@ -123,10 +124,11 @@ class Replication:
         start_timeout_s: float = 60.0,
         storage: NodeStorage | None = None,
         hub_only: bool = False,
+        confined: bool = False,
     ) -> None:
         self.node_id = node_id
         self.storage = storage
-        self.hub_only = hub_only
+        self.hub_only, self.confined = hub_only, confined
         self.is_ready = self._is_member = self.has_diverged = False
         self.forget_plans: Callable[[], None] = lambda: None
         self._engine = engine
@@ -222,7 +224,7 @@ class Replication:
     def keep_ranges(self) -> None:
         """After `attach_node`, take the keys of LOCAL and DISTRIBUTED tables from ranges of this node."""
         folder = None if self.storage is None else self.storage.folder
-        self._ranges = RangeKeeper(self._engine, self.node, folder, self.require_quorum, self.ask)
+        self._ranges = RangeKeeper(self._engine, self.node, folder, self.reach_quorum, self._ask)
         self._engine.sequences.ranges, self.log.check_ranges = self._ranges, self._ranges.wake
 
     def _save_for_another(self, another: bool) -> None:
@@ -396,6 +398,12 @@ class Replication:
 
     def require_quorum(self) -> None:
         """See :meth:`Database.require_quorum`."""
+        if self.confined and self._detachment is None:
+            self.node.refuse_if_confined("change replicated data or take cluster-wide locks")
+        self.reach_quorum()
+
+    def reach_quorum(self) -> None:
+        """Like `require_quorum`, for what a confined site may do too."""
         if self._detachment is None:
             if not self._is_member:
                 self.wait_member()
@@ -406,7 +414,7 @@ class Replication:
 
         One that changes no permanent table uses the log, which orders it for all listeners, unless the node is cut off.
         """
-        if self._detachment is not None:
+        if self._detachment is not None or self.confined:
             return True
         name = commit_ids.current.get()
         if goes_through_log(transaction) or (name and commit_ids.is_bound(name) and transaction.has_writes):
@@ -419,7 +427,7 @@ class Replication:
         return bool(self.node.reads.is_cut_off)
 
     def _relay_notifications(self, sent: Sent) -> None:
-        if self._detachment is None and self.node.can_commit():
+        if self._detachment is None and not self.confined and self.node.can_commit():
             self._relay.send(self.node, sent)
 
     def commit(self, transaction: Transaction, sent: Sent | None = None, attempt: int = 1) -> None:
@@ -526,8 +534,8 @@ class Replication:
             large_rows.check_commit(prepared)
         if len(command) > _UNTESTED_BYTES:
             self._require_room_for(prepared, len(command))
-        if sent is not None:
-            command = with_notifications(sent, command)
+        if sent is not None and not self._engine.dictionary.access.admissions:
+            command, sent = with_notifications(sent, command), None
         if prepared.local_reads and self.node.feature_level >= STORED_READS:
             prepared.stored_reads = reads_to_wire(prepared.local_reads)
         if self.storage is not None and prepared.needs_record:
@@ -537,7 +545,7 @@ class Replication:
             command = with_local_writes(self._take_place(token), token, command)
         if len(command) > ENTRY_BYTES and self._may_stage(len(command) > COMMAND_LIMIT):
             command = self._stages.shorten(token, command)
-        return command
+        return command if sent is None else with_notifications(sent, command)  # the gate cannot look into a stage
 
     def _require_room(self, transaction: Transaction, size: int = 0) -> None:
         """Raise 53100 before the first part of a commit enters the log. Its `size` is stored twice."""
@@ -735,6 +743,10 @@ class Replication:
         A fiber gets here only if the sequence values that it expected were taken after its statement was scheduled.
         """
         self.require_quorum()
+        return self._ask(command)
+
+    def _ask(self, command: bytes) -> object:
+        self.reach_quorum()
         return within_statement(partial(self.node.ask, command))
 
     def transaction_status(self, transaction_id: str) -> str:
@@ -758,7 +770,7 @@ class Replication:
 
     def _status_of_bound(self, name: commit_ids.BoundCommitId) -> str:
         status = self._look_up(name)
-        if status == commit_ids.ABSENT:
+        if status == commit_ids.ABSENT and not self.confined:
             with contextlib.suppress(Error):  # there is no quorum: it stays unknown
                 self.node.require_quorum()
                 self.node.ask(closing_command(name, filter(self._is_over, self.log.named.closed_incarnations())))

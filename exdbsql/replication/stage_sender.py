@@ -113,8 +113,11 @@ class StageSender:
         self._seen = {stage_id: self._seen.get(stage_id, now) for stage_id in stages}
         if not stages or not (self._discarding is None or self._discarding.wait(0)):
             return
-        leads = self.node.status().leader == self.node.node_id
-        connected = {member.node_id for member in self.node.active_nodes()}
+        status = self.node.status()
+        if self.node.node_id in status.confined:
+            return
+        leads = status.leader == self.node.node_id
+        connected = {member.node_id for member in self.node.active_nodes()} - status.confined
         for stage_id, stage in stages.items():
             is_own = stage.node_id == self.node.node_id
             if is_own or not leads or stage.node_id in connected:

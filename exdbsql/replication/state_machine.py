@@ -71,6 +71,7 @@ _HEAD_BYTES: Final = 1 + commit_ids.NAME_BYTES
 _RESOLVED: Final = "resolved"
 _STAGED: Final = "staged"
 _NOTIFY: Final = "notify"
+_NOTIFY_HEAD: Final = b"\x95" + codec.pack(_NOTIFY)
 _BRIEF_KINDS: Final = tuple(map(codec.pack, (*logged_sequences.KINDS, *system_commands.KINDS)))
 _MAX_SNAPSHOT_BYTES: Final = 1024 * 1024
 
@@ -502,6 +503,15 @@ def _ddl_of(prepared: PreparedCommit, builds: Builds | None) -> bytes:
 def with_notifications(sent: Sent, command: bytes) -> bytes:
     """Add notifications to the command of a transaction."""
     return codec.pack([_NOTIFY, sent.database, sent.pid, sent.messages, command])
+
+
+def without_notifications(command: bytes) -> bytes:
+    """Replace the notifications of a command by padding, because its length counts in certification (R3)."""
+    if not command.startswith(_NOTIFY_HEAD):
+        return command
+    tail = codec.pack([0, [], codec.unpack(command)[-1]])[1:]
+    size = len(command) - len(_NOTIFY_HEAD) - len(tail) - 5
+    return _NOTIFY_HEAD + b"\xdb" + size.to_bytes(4, "big") + bytes(size) + tail  # a str 32 in place of the database
 
 
 def _read_messages(messages: list[Any]) -> tuple[tuple[str, str], ...]:

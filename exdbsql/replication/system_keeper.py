@@ -52,6 +52,8 @@ class SystemKeeper:
 
     def _can_submit(self) -> bool:
         replication = self._replication
+        if replication is not None and replication.confined:
+            return False
         return replication is None or (replication.can_commit() and replication.node.feature_level >= SYSTEM_ROWS)
 
     def _submit(self, *command: Any) -> None:
@@ -67,6 +69,8 @@ class SystemKeeper:
         """Return a new ID. The caller removes its token from `live` when the transaction has ended."""
         if self.is_detached:
             raise ClusterError("a detached node cannot assign transaction IDs")
+        if self._replication is not None and self._replication.confined:
+            self._replication.node.refuse_if_confined("assign transaction IDs")
         token = secrets.token_bytes(8)
         try:
             self.live.add(token)

@@ -6,9 +6,11 @@
    back. The exception is a restart of a sequence that fills only LOCAL tables, whose rows never meet.
 4. The first request after a restore or a forced recovery skips a margin, because grants may have been lost. So does a
    request whose foreign ranges this cluster has not skipped, as for a sequence that was lost and created again.
+5. A confined site moves a sequence by at most its quota between two resets, and can keep only what it holds.
 """
 
 from contextlib import suppress
+from operator import index
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.txn.sequence_ledger import Holding, Interval, Ledger
@@ -39,6 +41,7 @@ class RangeRequest(NamedTuple):
         margin: the number of values that rule 4 skips.
         kept: the ranges that the node still uses. It releases all others.
         foreign: the ranges that it got from another cluster. Its rows may have these keys.
+        quota: the limit of rule 5, which the gate adds, or None.
     """
 
     sequence_id: int
@@ -49,15 +52,20 @@ class RangeRequest(NamedTuple):
     margin: int
     kept: tuple[Interval, ...]
     foreign: tuple[Interval, ...]
+    quota: int | None = None
+
+    def to_wire(self) -> list[Any]:
+        """The form in a log entry."""
+        return [*self[:-1]] if self.quota is None else [*self]
 
 
 def read_request(wire: Any) -> RangeRequest:
     """Decode a request. Raises ProtocolError if it is malformed."""
     try:
-        *numbers, kept, foreign = wire
-        intervals = (tuple((int(low), int(high)) for low, high in some) for some in (kept, foreign))
-        return RangeRequest._make([*map(int, numbers), *intervals])
-    except (TypeError, ValueError) as problem:
+        numbers, (kept, foreign, *quota) = wire[:6], wire[6:]
+        intervals = (tuple((index(low), index(high)) for low, high in some) for some in (kept, foreign))
+        return RangeRequest._make([*map(index, numbers), *intervals, *([*map(index, quota)] or [None])])
+    except (TypeError, ValueError, KeyError) as problem:
         raise ProtocolError(f"malformed request for a sequence range: {problem}") from problem
 
 
@@ -70,21 +78,37 @@ def upcoming_of(values: SequenceValues, sequence: Sequence) -> int:
 def grant(values: SequenceValues, sequence: Sequence, node_id: int, request: RangeRequest) -> None:
     """Record a node's request and its outcome in the ledger."""
     ledger = values.ledgers.get(sequence.id, NEW_LEDGER)
-    if request.resets != ledger.resets or request.serial <= ledger.holdings.get(node_id, NO_HOLDING).serial:
+    former, used = ledger.holdings.get(node_id, NO_HOLDING), 0
+    if request.resets != ledger.resets or request.serial <= former.serial:
         return
-    has_lost_grants = ledger.cluster not in (0, request.cluster) or _reuses(values, sequence, node_id, request.foreign)
+    has_lost_grants = ledger.cluster not in (0, request.cluster)
+    has_lost_grants |= request.quota is None and _reuses(values, sequence, node_id, request.foreign)
     if has_lost_grants:
         _take(values, sequence, request.margin)
+    if request.quota is not None:
+        request, used = _within_quota(values, sequence, request, former, request.quota)
     if has_lost_grants or request.foreign:
         _move_past(values, sequence, request.foreign)
         ledger = ledger._replace(free=range(0), is_owed=False)
     granted = range(0)
     if request.size > 0:
         ledger, granted = _next_range(values, sequence, ledger, node_id, request.size)
-    holding = Holding(request.serial, (*request.kept, interval_of(granted)) if granted else request.kept, granted)
+    holding = Holding(request.serial, (*request.kept, interval_of(granted)) if granted else request.kept, granted, used)
     values.ledgers[sequence.id] = ledger._replace(
         cluster=request.cluster, holdings={**ledger.holdings, node_id: holding}
     )
+
+
+def _within_quota(
+    values: SequenceValues, sequence: Sequence, request: RangeRequest, former: Holding, quota: int
+) -> tuple[RangeRequest, int]:
+    """Apply rule 5. Return the request, and what the site has used with it."""
+    step, upcoming, left = sequence.increment, upcoming_of(values, sequence), max(0, quota - former.used)
+    skips = {one: max(0, (_past(upcoming, one, step) - upcoming) // step) for one in request.foreign}
+    foreign = tuple(one for one, skip in skips.items() if skip <= left)
+    skipped = max((skips[one] for one in foreign), default=0)
+    kept, size = tuple(one for one in former.intervals if one in request.kept), min(request.size, left - skipped)
+    return request._replace(size=size, kept=kept, foreign=foreign), former.used + skipped + size
 
 
 def _reuses(values: SequenceValues, sequence: Sequence, node_id: int, foreign: tuple[Interval, ...]) -> bool:
@@ -123,10 +147,14 @@ def _move_past(values: SequenceValues, sequence: Sequence, intervals: tuple[Inte
     step = sequence.increment
     upcoming = former = upcoming_of(values, sequence)
     for interval in intervals:
-        # Keep a whole step, because a new increment counts from one step before the position.
-        upcoming = step_past(upcoming, ends(interval, step)[1] + step - step // abs(step), step)
+        upcoming = _past(upcoming, interval, step)
     if upcoming != former:
         values.set(sequence.id, upcoming, step)
+
+
+def _past(upcoming: int, interval: Interval, step: int) -> int:
+    """Keep a whole step, because a new increment counts from one step before the position."""
+    return step_past(upcoming, ends(interval, step)[1] + step - step // abs(step), step)
 
 
 def note_reset(values: SequenceValues, dictionary: Dictionary, sequence: Sequence, node_id: int) -> None:
@@ -143,6 +171,7 @@ def note_reset(values: SequenceValues, dictionary: Dictionary, sequence: Sequenc
         reset_to=first,
         is_owed=free is not None,
         free=free or range(0),
+        holdings={holder: one._replace(used=0) for holder, one in ledger.holdings.items()},
     )
 
 

@@ -57,7 +57,10 @@ class RangeKeeper:
             if self._node.feature_level < SEQUENCE_RANGES:
                 break
             if not self._send_requests() and self._own.is_exhausted(ranged):
-                raise exhausted(ranged.sequence)
+                error = exhausted(ranged.sequence)
+                if self._own.has_used_quota(ranged):
+                    error.hint = "This confined site has used its share of the sequence. A setval on the hub renews it."
+                raise error
         return None
 
     def at_hand(self, sequence_id: int) -> int:

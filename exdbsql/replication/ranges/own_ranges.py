@@ -11,13 +11,11 @@ from collections.abc import Callable
 from typing import Any, Final, Protocol
 
 from exdbsql.engine.database import Database as Engine
-from exdbsql.replication.ranges.grants import NEW_LEDGER, RANGES, RangeRequest, upcoming_of
+from exdbsql.replication.ranges.grants import NEW_LEDGER, NO_HOLDING, RANGES, RangeRequest, upcoming_of
 from exdbsql.replication.ranges.intervals import fitted
-from exdbsql.replication.ranges.sizes import RangedSequence, ranged_sequences
+from exdbsql.replication.ranges.sizes import RangedSequence, RangedSequences
 from exdbsql.replication.ranges.stock import Stock, stock_from_wire
-from exdbsql.schema.dictionary import new_dictionary
-from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import REPLICATED, Sequence
+from exdbsql.schema.model.table import Sequence
 from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.types import codec
 
@@ -58,8 +56,7 @@ class OwnRanges:
         self._engine, self._disk, self._cluster, self._on_batch = engine, disk, cluster, on_batch
         self._is_site = is_site
         self._lock = new_lock()
-        self._ranged: tuple[Dictionary, set[str], dict[int, RangedSequence]] = (new_dictionary(), set(), {})
-        """A dictionary, the names of its node-local tables, and its sequences with ranges."""
+        self._ranged = RangedSequences()
         self._saved, is_copy = ([], False) if disk is None else disk.read()
         self._stocks = {sequence_id: stock_from_wire(wire) for sequence_id, wire in self._saved}
         if is_copy:  # The original may have given out more values, and the cluster may be out of reach.
@@ -69,14 +66,7 @@ class OwnRanges:
     @property
     def ranged(self) -> dict[int, RangedSequence]:
         """The committed sequences that have ranges, by ID."""
-        (known, local, ranged), dictionary = self._ranged, self._engine.dictionary
-        if known is not dictionary:
-            tables = dictionary.tables
-            names = (*local, *known.tables.changed_keys(tables))
-            local = {name for name in names if name in tables and tables[name].kind is not REPLICATED}
-            ranged = ranged_sequences(dictionary) if local else {}
-            self._ranged = dictionary, local, ranged
-        return ranged
+        return self._ranged.of(self._engine.dictionary)
 
     def next(self, sequence: Sequence) -> int | None:
         """The next value, or None if this node has none."""
@@ -112,6 +102,11 @@ class OwnRanges:
             stock = self._stock(ranged.sequence)
             return not (stock.left or stock.is_asking or self._wanted(ranged, stock))
 
+    def has_used_quota(self, ranged: RangedSequence) -> bool:
+        """Whether this node is a confined site that gets no further range."""
+        ledger = self._engine.sequences.ledgers.get(ranged.sequence.id, NEW_LEDGER)
+        return ledger.holdings.get(self._engine.node_id, NO_HOLDING).used >= ranged.site_quota
+
     def _stock(self, sequence: Sequence) -> Stock:
         stock, cluster = self._stocks.get(sequence.id), self._cluster()
         if stock is None or cluster not in (0, stock.cluster):
@@ -137,7 +132,7 @@ class OwnRanges:
                 if (sequence := self._engine.dictionary.sequence_by_id(sequence_id)) is None:
                     self._stocks.pop(sequence_id, None)
                 elif (request := self._request(sequence, ranged.get(sequence_id))) is not None:
-                    requests.append([*request])
+                    requests.append(request.to_wire())
             self._save()
             return codec.pack([RANGES, *requests]) if requests else None
 
@@ -160,6 +155,8 @@ class OwnRanges:
         """The size of the range to ask for. It is 0 if the stock suffices or the sequence is exhausted."""
         values, sequence = self._engine.sequences, ranged.sequence
         ledger, upcoming = values.ledgers.get(sequence.id, NEW_LEDGER), upcoming_of(values, sequence)
+        if self.has_used_quota(ranged):
+            return 0
         has_more = sequence.cycle or sequence.minimum <= upcoming <= sequence.maximum
         uses_free = ledger.reset_by == self._engine.node_id if ledger.is_owed else not has_more
         if uses_free and (free := fitted(ledger.free, sequence)):

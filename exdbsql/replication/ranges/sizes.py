@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from exdbsql.engine.txn.sequences import BLOCK, LARGEST_BLOCK
 from exdbsql.replication.ranges.intervals import ends
+from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import referenced_relations
@@ -29,6 +30,7 @@ _DURABLE_SHARE: Final = 128
 _MEMORY_SHARE: Final = 4096
 """An in-memory node loses its range at each restart."""
 
+_SITE_SHARE: Final = 16
 _MARGIN_SHARE: Final = 6
 _MARGIN_RANGES: Final = 1000
 _PLAIN_CALL: Final = re.compile(r"nextval\((CAST\()?'[^']*'(::\w+| AS \w+\))?\)", re.IGNORECASE)
@@ -67,6 +69,12 @@ class RangedSequence(NamedTuple):
         """The number of values to skip because a lost part of the log may have granted them."""
         return _rounded(min(self._left(upcoming) // _MARGIN_SHARE, self.largest * _MARGIN_RANGES))
 
+    @property
+    def site_quota(self) -> int:
+        """The most values for one confined site. It alone cannot push keys beyond the exact range of a double."""
+        values = min(self._left(self.sequence.start), 2**53 // abs(self.sequence.increment))
+        return max(BLOCK, values // _SITE_SHARE)
+
     def _left(self, upcoming: int) -> int:
         sequence = self.sequence
         return max(0, (self.last - (sequence.start if sequence.cycle else upcoming)) // sequence.increment)
@@ -76,6 +84,25 @@ def _rounded(number: int) -> int:
     """Round down to one significant digit, so that keys are easy to read."""
     unit: int = 10 ** (len(str(number)) - 1)
     return number - number % unit
+
+
+class RangedSequences:
+    """Caches `ranged_sequences` for the latest dictionary."""
+
+    def __init__(self) -> None:
+        self._ranged: tuple[Dictionary, set[str], dict[int, RangedSequence]] = (new_dictionary(), set(), {})
+        """A dictionary, the names of its node-local tables, and its sequences with ranges."""
+
+    def of(self, dictionary: Dictionary) -> dict[int, RangedSequence]:
+        """The sequences with ranges, by ID."""
+        known, local, ranged = self._ranged
+        if known is not dictionary:
+            tables = dictionary.tables
+            names = (*local, *known.tables.changed_keys(tables))
+            local = {name for name in names if name in tables and tables[name].kind is not REPLICATED}
+            ranged = ranged_sequences(dictionary) if local else {}
+            self._ranged = dictionary, local, ranged
+        return ranged
 
 
 def ranged_sequences(dictionary: Dictionary) -> dict[int, RangedSequence]:

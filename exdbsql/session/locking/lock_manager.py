@@ -125,7 +125,7 @@ class LockManager:
 
     Attributes:
         local: the locks of a standalone database, a detached node, and LOCAL and DISTRIBUTED tables.
-        cluster: the cluster-wide locks, or None outside a cluster.
+        cluster: the cluster-wide locks, or None outside a cluster and on a confined site.
         weak: the weak table locks.
         recent_claims: the DISTRIBUTED rows that optimistic commits had selected FOR UPDATE.
         is_standalone: whether all locks are local.
@@ -142,7 +142,7 @@ class LockManager:
         self.may_guard: object = self.local.guarded if replication is None else True
         self._replication = replication
         self._sessions = count(1)
-        self.cluster = self._node_locks = cluster
+        self.cluster = self._node_locks = None if replication is not None and replication.confined else cluster
         if replication is not None:
             replication.on_detachment = self._follow_detachment
             self._follow_detachment(replication.is_detached)

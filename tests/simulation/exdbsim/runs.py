@@ -13,6 +13,7 @@ from exdbsim.blackouts import Blackouts
 from exdbsim.build_machine import BuildMachine
 from exdbsim.checks import Excused
 from exdbsim.column_world import ColumnWorld
+from exdbsim.confined_star import ConfinedStar
 from exdbsim.definition_machine import DefinitionMachine, RoleMachine
 from exdbsim.durable_exchanges import DurableExchanges
 from exdbsim.engine_machine import EngineMachine
@@ -71,6 +72,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "engine-disks": lambda seed, trace: World(seed, trace=trace, machine=EngineMachine, disks=True),
     "reads": lambda seed, trace: Reads(seed, trace=trace),
     "leases": lambda seed, trace: Leases(seed, trace=trace),
+    "confined": lambda seed, trace: ConfinedStar(seed, trace=trace),
     "star": lambda seed, trace: Star(seed, trace=trace),
     "wildclocks": lambda seed, trace: WildClocks(seed, trace=trace),
     "regrets": lambda seed, trace: Regrets(seed, trace=trace),

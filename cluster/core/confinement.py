@@ -1,0 +1,21 @@
+"""What the gate (R21) needs to know of the state machine, whose commands it cannot read."""
+
+from collections.abc import Mapping
+
+from exdbsql.schema.model.admissions import Admission
+
+
+class Confinement:
+    """The rules for a state machine without confined sites. A database overrides them."""
+
+    def admissions(self) -> Mapping[int, Admission]:
+        """The confined sites at the applied position, by node ID. A change replaces the mapping."""
+        return {}
+
+    def admit(self, cluster: int, command: bytes) -> bytes | None:
+        """The command to log in place of the one that a site proposes, or None to refuse it."""
+        return None
+
+    def redact(self, command: bytes) -> bytes:
+        """The command as a site may see it. Its effect on the replicated state must be the same."""
+        return command

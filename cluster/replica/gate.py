@@ -1,0 +1,161 @@
+"""Decides what passes between a trusted node and a confined site (R21). It performs no I/O.
+
+The gate names what is allowed, and drops everything else. A new kind of message therefore does not pass until it has a
+rule here. Dropping is safe, because the protocol tolerates lost messages.
+"""
+
+from collections import defaultdict
+from dataclasses import replace
+from typing import Any, Final
+
+import msgpack
+
+from exdbsql.cluster.core import messages as msg
+from exdbsql.cluster.core.budget import Budget
+from exdbsql.cluster.core.configuration import EMPTY, Member
+from exdbsql.cluster.core.entries import (
+    COMMAND,
+    FENCE,
+    READ_MARK,
+    VERDICT,
+    Append,
+    AppendReply,
+    Entry,
+    Proposal,
+    Propose,
+)
+from exdbsql.cluster.core.messages import MAX_NUMBER, Message
+from exdbsql.cluster.core.phases import IN_CLUSTER, LEADER
+from exdbsql.cluster.core.raft import Core
+from exdbsql.cluster.replica.agreements import is_sound
+from exdbsql.cluster.replica.lock_epochs import split_epoch
+from exdbsql.cluster.transport import frames
+
+BYTES_PER_S: Final = 32 << 20
+"""The traffic of one site in both directions. The transport stops reading while the site is in debt."""
+
+BURST_BYTES: Final = 2 * BYTES_PER_S
+ENTRY_COST: Final = 256 << 10
+ENTRY_BYTE_COST: Final = 256
+"""A proposal counts as far more traffic than it is, because all nodes store and apply it."""
+
+MAX_UNSETTLED: Final = 1024
+MAX_PROPOSAL_BYTES: Final = 64 << 10
+MAX_NAME: Final = 64
+MAX_ADDRESS: Final = 300
+
+FRAMES_TO_SITES: Final = frozenset({frames.PROGRESS, frames.ASK_APPLIED, frames.APPLIED})
+"""What a site gets apart from consensus messages and exchanges."""
+
+_MESSAGES_TO_SITES: Final = (
+    *(Append, msg.Heartbeat, msg.SnapshotChunk, msg.ReadReply),
+    *(msg.Hello, msg.Answer, msg.JoinRefused, msg.Outcomes, msg.HealthReport),
+)
+
+
+class Gate:
+    """The gate of one node.
+
+    Attributes:
+        traffic: the budget of each site in bytes. It outlasts the site's connections.
+    """
+
+    def __init__(self, core: Core) -> None:
+        self.traffic: defaultdict[int, Budget] = defaultdict(lambda: Budget(BURST_BYTES, BYTES_PER_S / 1000))
+        self._core = core
+
+    def admit_frame(self, site: int, frame: list[Any]) -> list[Any] | None:
+        """The frame as this node may handle it, or None."""
+        c = self._core
+        match frame if site in c.present else None:
+            case [frames.CONSENSUS | frames.EXCHANGE | frames.APPLIED, *_]:
+                return frame
+            case [frames.ASK_APPLIED, _, int(position)] if position <= c.applied:  # otherwise the site asks again
+                return frame
+            case [frames.PROGRESS, str(version), _, int(applied), *report] if (
+                _is_text(version, MAX_NAME) and applied >= 0
+            ):
+                return [frames.PROGRESS, version, 0, min(applied, MAX_NUMBER), *report[:1]]
+        return None
+
+    def admit(self, site: int, m: Message) -> Message | None:
+        """The consensus message as the replica may handle it, or None."""
+        c = self._core
+        incarnation = c.present.get(site, 0)
+        if incarnation <= 0 or getattr(m, "incarnation", 0) != incarnation or c.phase not in IN_CLUSTER:
+            return None
+        if isinstance(m, msg.Hello):
+            return m._replace(member=Member(site, "", 0), members=(), configuration=EMPTY, lineage=())
+        if m.cluster != c.cluster or getattr(m, "term", c.term) != c.term:
+            return None
+        return m if isinstance(m, msg.Ask) else self._for_leader(site, m) if c.role == LEADER else None
+
+    def _for_leader(self, site: int, m: Message) -> Message | None:
+        last = self._core.log.last_index
+        match m:
+            case AppendReply() if 0 <= m.match <= last and 0 <= m.commit <= last:
+                return m
+            case msg.HeartbeatReply() if m.last_index >= 0:
+                return m
+            case msg.SnapshotReply() | msg.SnapshotRequest():
+                return m
+            case msg.ReadRequest():
+                return m._replace(lease_from_ms=-1)
+            case msg.Join() if self._may_join(site, m.member):
+                return m
+            case Propose():
+                checked = (self._proposal(site, one) for one in m.proposals[:MAX_UNSETTLED])
+                return Propose(m.cluster, m.incarnation, tuple(filter(None, checked)))
+        return None
+
+    def _may_join(self, site: int, member: Member) -> bool:
+        """A site can ask only for its own place as a learner, and cannot cancel its removal."""
+        c = self._core
+        if (member.node_id, member.rank) != (site, 0) or not _is_text(member.addr, MAX_ADDRESS):
+            return False
+        is_known = member in (c.configuration.member(site), *c.membership.joiners.get(site, ()))
+        return site not in c.membership.goers and (is_known or c.sites.may_start(site))
+
+    def _proposal(self, site: int, p: Proposal) -> Proposal | None:
+        c, budget = self._core, self.traffic[site]
+        if budget.left < -BURST_BYTES or len(p.data) > MAX_PROPOSAL_BYTES:
+            return None
+        budget.left -= ENTRY_COST + ENTRY_BYTE_COST * len(p.data)
+        if p.kind == FENCE:
+            return Proposal(FENCE, 0, 0, p.data) if c.sites.may_start(site) else None
+        if not 0 <= p.low < p.number <= min(p.low + MAX_UNSETTLED, MAX_NUMBER):
+            return None
+        data = None
+        if p.kind == COMMAND:
+            data = c.config.confinement.admit(c.cluster, p.data)
+        elif p.kind == READ_MARK:
+            data = b""
+        elif p.kind == VERDICT and is_sound(VERDICT, p.data):
+            name, commits, *_ = msgpack.unpackb(p.data)  # Only those who take part know the name of an operation.
+            if _is_text(name, MAX_NAME) and (not commits or name.startswith(f"{site}-")):
+                data = msgpack.packb([name, commits, True])
+        return None if data is None else replace(p, data=data)
+
+    def outgoing(self, messages: list[tuple[int, Message]]) -> list[tuple[int, Message]]:
+        """The messages of a turn, without what the confined sites among their receivers must not get."""
+        confined, passed = self._core.sites.confined, []
+        redacted: dict[int, tuple[Entry, ...]] = {}  # Many sites get the same batch.
+        for to, m in messages:
+            if to in confined and isinstance(m, Append) and m.entries:
+                if (entries := redacted.get(id(m.entries))) is None:
+                    entries = redacted[id(m.entries)] = tuple(map(self._redacted, m.entries))
+                passed.append((to, replace(m, entries=entries)))
+            elif to not in confined or isinstance(m, _MESSAGES_TO_SITES):
+                passed.append((to, m))
+        return passed
+
+    def _redacted(self, entry: Entry) -> Entry:
+        if entry.kind != COMMAND:
+            return entry
+        _, command = split_epoch(entry.data)
+        shown = self._core.config.confinement.redact(command)
+        return entry if shown is command else replace(entry, data=entry.data[: -len(command)] + shown)
+
+
+def _is_text(text: str, longest: int) -> bool:
+    return len(text) <= longest and text.isprintable()

@@ -1,0 +1,56 @@
+"""The commands of the log at the gate (R21): a confined site proposes only ranges, and sees no notifications."""
+
+from collections.abc import Mapping
+from typing import Final
+
+import msgpack
+
+from exdbsql.cluster.core.confinement import Confinement
+from exdbsql.engine.database import Database as Engine
+from exdbsql.replication.node_local_writes import OWN_PART, command_in
+from exdbsql.replication.ranges.grants import RANGES, RangeRequest, read_request, upcoming_of
+from exdbsql.replication.ranges.sizes import RangedSequences
+from exdbsql.replication.state_machine import without_notifications
+from exdbsql.schema.errors import ProtocolError
+from exdbsql.schema.model.admissions import Admission
+from exdbsql.schema.types import codec
+
+_MAX_INTERVALS: Final = 8
+
+
+class SiteCommands(Confinement):
+    """The rules of one database."""
+
+    def __init__(self, engine: Engine) -> None:
+        self._engine, self._ranged = engine, RangedSequences()
+
+    def admissions(self) -> Mapping[int, Admission]:
+        """See Confinement."""
+        return self._engine.dictionary.access.admissions
+
+    def admit(self, cluster: int, command: bytes) -> bytes | None:
+        """Encode a request for ranges anew, with the leader's sizes and a quota."""
+        try:
+            kind, *wires = msgpack.unpackb(command)
+            requests = {one.sequence_id: one for one in map(read_request, wires) if one.cluster == cluster}
+        except (ValueError, TypeError, ProtocolError):
+            return None
+        return (
+            codec.pack([RANGES, *(self._bounded(one).to_wire() for one in requests.values())])
+            if kind == RANGES
+            else None
+        )
+
+    def _bounded(self, request: RangeRequest) -> RangeRequest:
+        size = margin = quota = 0
+        if (ranged := self._ranged.of(self._engine.dictionary).get(request.sequence_id)) is not None:
+            upcoming = upcoming_of(self._engine.sequences, ranged.sequence)
+            size, margin, quota = ranged.size(upcoming, is_durable=True), ranged.margin(upcoming), ranged.site_quota
+        kept, foreign = request.kept[-_MAX_INTERVALS:], request.foreign[-_MAX_INTERVALS:]
+        return request._replace(size=size * (request.size > 0), margin=margin, kept=kept, foreign=foreign, quota=quota)
+
+    def redact(self, command: bytes) -> bytes:
+        """Remove the notifications, whose payloads can hold the rows of other sites."""
+        inner = command_in(command) if command.startswith(OWN_PART) else command
+        shown = without_notifications(inner)
+        return command if shown is inner else command[: -len(inner)] + shown
