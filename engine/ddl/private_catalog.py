@@ -60,7 +60,7 @@ def execute_privately(
         before = after.dictionary
         _refuse_using_for_generated(statement, before)
         check_expressions(before, made)
-        after = _with_sequences(after, _with_tables(transaction, after, statement, made, in_cluster), statement)
+        after = _with_sequences(after, with_tables(transaction, after, statement, made, in_cluster), statement)
         if isinstance(statement, AlterTable) and (table := made.tables.get(statement.name)) is not None:
             position = volatile_column(statement, made, table)
             if position is not None and after.store_of(table) in transaction.by_table:
@@ -91,9 +91,10 @@ def _changed_by(statement: DdlStatement, before: Dictionary, made: Dictionary) -
     return changed
 
 
-def _with_tables(
+def with_tables(
     transaction: "Transaction", catalog: PrivateCatalog, statement: DdlStatement, made: Dictionary, in_cluster: bool
 ) -> PrivateCatalog:
+    """The catalog with the dictionary that one step has made, and with the tables for it."""
     before = catalog.dictionary
     changed = _changed_by(statement, before, made)
     keeps_rows = isinstance(statement, AlterType)  # A renamed label only changes the text of a bound.

@@ -13,7 +13,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from exdbsql.engine.ddl.private_catalog import execute_privately
+from exdbsql.engine.ddl.private_catalog import execute_privately, with_tables
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.catalogs import (
@@ -22,6 +22,12 @@ from exdbsql.engine.txn.catalogs import (
     no_temporary_tables,
 )
 from exdbsql.schema.bound.binder import explicit_query
+from exdbsql.schema.changes.temporary_dependents import (
+    PermanentDefinitions,
+    affected_entries,
+    with_own_ddl,
+    without_views,
+)
 from exdbsql.schema.changes.temporary_objects import (
     merged_dictionary,
     with_borrowed,
@@ -29,22 +35,17 @@ from exdbsql.schema.changes.temporary_objects import (
     with_defaults_of,
     without_borrowed,
 )
-from exdbsql.schema.changes.temporary_views import PermanentDefinitions, affected_entries, without_views
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, temporary_name
-from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.schema.lexer.stored_names import is_temporary_name, temporary_name
 from exdbsql.schema.model.access_actions import GrantPrivileges, SetOwner
 from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
-    AlterDomain,
     AlterIndex,
-    AlterObject,
     AlterRoutine,
     AlterSequence,
     AlterTable,
     AlterTrigger,
-    AlterType,
     AlterView,
     AttachIndex,
     CommentOn,
@@ -58,14 +59,11 @@ from exdbsql.schema.model.ddl_statements import (
     CreateView,
     DdlStatement,
     Drop,
-    DropExtension,
     DropIndex,
-    DropObject,
     DropRoutine,
     DropSequence,
     DropTable,
     DropTrigger,
-    DropType,
     DropView,
     NoEffect,
     PolicyStatement,
@@ -80,12 +78,9 @@ from exdbsql.schema.model.stored_calls import calls_in
 from exdbsql.schema.model.stored_texts import CODE_PARTS
 from exdbsql.schema.model.table import ForeignKey, OnCommit
 from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION
-from exdbsql.schema.structures.persistent_map import EMPTY_MAP
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
-
-_AdaptsTexts = AlterTable | AlterType | DropType | DropExtension
 
 
 def for_temporary(statement: DdlStatement, below: Dictionary) -> DdlStatement | None:
@@ -147,29 +142,6 @@ def split_by_sort(statement: DdlStatement) -> list[DdlStatement]:
     return [replace(statement, action=one) for one in parts] if isinstance(statement, AccessChange) else parts
 
 
-def _changes_used_type(statement: DdlStatement, own: Dictionary) -> bool:
-    """Whether a statement drops or alters a type, routine or extension that a temporary object uses. It applies to both then."""
-    names: tuple[str, ...]
-    match statement:
-        case DropType():
-            names = statement.names
-        case AlterType():
-            names = (statement.name,)
-        case AlterDomain():
-            names = (statement.old.name,)
-        case DropRoutine() | AlterRoutine():
-            targets = statement.names if isinstance(statement, DropRoutine) else (statement.target,)
-            return bool(own.dependents(*(("routine", one.name) for one in targets)))
-        case DropObject(kind="collation") | AlterObject(kind="collation"):
-            names = statement.names if isinstance(statement, DropObject) else (statement.name,)
-            return bool(own.dependents(*(("collations", one) for one in names)))
-        case DropExtension():
-            return bool(own.dependents(*(("extension", bare_name(one)) for one in statement.names)))
-        case _:
-            return False
-    return any(part in ("tables", "indexes") for part, _ in own.dependents(*(("type", name) for name in names)))
-
-
 def _added_foreign_keys(statement: AlterTable) -> Iterable[ForeignKey]:
     for action in statement.actions:
         for one in action.constraints if isinstance(action, AddColumn) else (action,):
@@ -194,16 +166,12 @@ def after_permanent_ddl(
 ) -> PrivateCatalog:
     """The temporary objects after their session's statement about permanent ones. It fails if they prevent it."""
     current = temporary.over(before)
-    if _changes_used_type(statement, replace(current.dictionary, views=EMPTY_MAP)):
-        current = _executed(transaction, current, replace(statement, role=SUPERUSER), before.dictionary)
-    elif affected_entries(current.dictionary, before.dictionary, after.dictionary):
-        own = _with_texts_of(
-            current.dictionary, merged_dictionary(before.dictionary, current.dictionary).with_ddl(statement)
-        )
-        current = replace(current, base=own, dictionary=own)
-    else:
+    if not affected_entries(current.dictionary, before.dictionary, after.dictionary):
         return temporary
-    return replace(current, permanent=PermanentDefinitions(after.dictionary, after.base))
+    own = with_own_ddl(current.dictionary, before.dictionary, statement)
+    current = replace(current, dictionary=with_borrowed(current.dictionary, before.dictionary))
+    current = with_tables(transaction, current, statement, with_borrowed(own, after.dictionary), False)
+    return replace(current, base=own, dictionary=own, permanent=PermanentDefinitions(after.dictionary, after.base))
 
 
 def execute_temporary(
@@ -232,8 +200,8 @@ def _executed(
     if isinstance(statement, AlterView | AlterTable | SetViewOptions) and statement.name in own.views:
         return _beside_permanent(before, statement, below)
     merged, has_texts = None, own.views or own.routines or own.triggers or own.policies
-    if isinstance(statement, DropRoutine | AlterRoutine) or (has_texts and isinstance(statement, _AdaptsTexts)):
-        # The routine may be a permanent one, and a text binds only beside the permanent relations that it reads.
+    if isinstance(statement, DropRoutine | AlterRoutine) or (has_texts and isinstance(statement, AlterTable)):
+        # A text binds only beside the permanent relations that it reads.
         merged = merged_dictionary(below, own).with_ddl(statement)
     after = execute_privately(transaction, replace(before, dictionary=with_borrowed(own, below, statement)), statement)
     own = without_borrowed(after.dictionary)

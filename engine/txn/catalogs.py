@@ -10,8 +10,8 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, Reference
 from exdbsql.engine.txn.sequences import SequenceValues
+from exdbsql.schema.changes.temporary_dependents import PermanentDefinitions, with_followed_texts
 from exdbsql.schema.changes.temporary_objects import merged_dictionary
-from exdbsql.schema.changes.temporary_views import PermanentDefinitions, with_followed_views
 from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -46,7 +46,7 @@ class PrivateCatalog:
         sequence_values: the positions of the private sequences.
         merged_from: if the DDL of others was merged in, the first id of its own tables and sequences. The commit
             must then rebase it (:mod:`exdbsql.engine.ddl.rebase`).
-        permanent: for temporary objects, the definitions that the text of their views refers to.
+        permanent: for temporary objects, the definitions that their texts refer to.
     """
 
     base: Dictionary
@@ -66,13 +66,13 @@ class PrivateCatalog:
     _followed: "list[tuple[Dictionary, PrivateCatalog]]" = field(default_factory=list, init=False)
 
     def over(self, below: Catalog) -> "PrivateCatalog":
-        """These temporary objects, with views that refer to the current definitions. The last result is cached."""
+        """These temporary objects, with texts that refer to the current definitions. The last result is cached."""
         seen, own = below.dictionary, self.dictionary
         if self._followed and self._followed[0][0] is seen:
             return self._followed[0][1]
         now = PermanentDefinitions(seen, below.base if isinstance(below, PrivateCatalog) else seen)
         if self.permanent is not None:
-            own = with_followed_views(own, self.permanent, now)
+            own = with_followed_texts(own, self.permanent, now)
         made = replace(self, base=own, dictionary=own, permanent=now)
         self._followed[:] = [(seen, made)]
         return made

@@ -1,65 +1,69 @@
 """Finds what was renamed between two committed dictionaries of a node.
 
-Tables, columns and sequences have IDs, and routines and labels have OIDs. A view or a type counts as renamed if exactly
-one new object has its definition.
+Tables, their columns and sequences have IDs, and other objects have OIDs. The columns of views and the fields of types
+have only positions.
 """
 
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from itertools import chain
-from typing import Any, TypeVar
+from typing import Any
 
 from exdbsql.schema.bound.binder import checked_definition, definition_binder, explicit_query
 from exdbsql.schema.bound.changes import Changes
 from exdbsql.schema.bound.refs import Ref, routine_ref
-from exdbsql.schema.changes.dependents import place_of, reprinted
+from exdbsql.schema.changes.dependents import Place, place_of, reprinted
 from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.parts import changed_entries, parts_of
+from exdbsql.schema.model.parts import changed_entries, parts_of, value_of
 from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.model.table import Table, View
-from exdbsql.schema.structures.persistent_map import PersistentMap
-
-T = TypeVar("T")
 
 
 def renames_between(before: Dictionary, after: Dictionary, ignored: Container[str]) -> Changes:
     """The changes that lead from `before` to `after`, except those of some objects."""
     found = Changes()
-    for part, name, old, _ in changed_entries(parts_of(before), parts_of(after)):
-        if name in ignored:
-            continue
+    changed = [one for one in changed_entries(parts_of(before), parts_of(after)) if one[1] not in ignored]
+    new_names = {oid: ref for part, key, _, new in changed for ref, oid in _oids(after, part, key, new)}
+    for part, name, old, _ in changed:
         if part == "routines":
             found.overloaded.add(name)
         if old is not None and part in ("tables", "sequences"):
             _note_relation(found, before, after, old)
-        elif old is not None and part == "types" and name not in after.types:
-            added = (one for one in _changed(after.types, before.types) if one.name not in before.types)
-            if len(alike := [one.name for one in added if replace(old, name=one.name) == one]) == 1:
-                found.rename(Ref("type", name), alike[0])
-        elif old is not None and part == "types":  # Fields have no IDs, so a name at another position counts as lost.
-            former, fields = (list(dict(one.attributes or ())) for one in (old, after.types[name]))
-            pairs = zip(former, fields, strict=False) if len(fields) >= len(former) else ()
-            found.dropped.update(Ref("column", name, one) for one, new in pairs if one != new)
-    new_names = {oid: ref for ref, oid in _oids(after, before)}
-    for ref, oid in _oids(before, after):
-        if (new := new_names.get(oid)) and ref.name not in ignored:
-            found.rename(ref, new.member if ref.kind == "label" else new.name)
-    views = {old.name for old in _changed(before.views, after.views) if old.name not in ignored}
-    for name in in_reading_order(before, views):
-        _note_view(found, before, after, before.views[name])
+        for ref, oid in _oids(before, part, name, old):
+            if new := new_names.get(oid):
+                found.rename(ref, new.member if ref.kind == "label" else new.name)
+            else:
+                found.dropped.add(ref)
+        if old is not None and part == "types" and (kind := after.types.get(found.name(name))) and kind.is_composite:
+            former, fields = (list(dict(one.attributes or ())) for one in (old, kind))
+            _note_positions(found, name, former, fields)
+    views = (old for part, name, old, _ in changed if part == "views" and old and found.name(name) in after.views)
+    for view in sorted(views, key=lambda one: -len(views_reading(before, {one.name}))):  # A reader comes later.
+        _note_view(found, before, after, view)
     return found
 
 
-def _oids(dictionary: Dictionary, other: Dictionary) -> Iterator[tuple[Ref, int]]:
-    """The routines and labels in the entries that differ from those of `other`."""
-    for routine in chain(*_changed(dictionary.routines, other.routines)):
-        yield routine_ref(routine), dictionary.oid_of.routine(routine)
-    for kind in _changed(dictionary.types, other.types):
-        for label in kind.labels or ():
-            yield Ref("label", kind.name, label), dictionary.oid_of.member("label", kind.name, label)
+def _oids(dictionary: Dictionary, part: str, name: str, value: Any) -> Iterator[tuple[Ref, int]]:
+    """The objects of an entry that have no ID."""
+    oid_of = dictionary.oid_of
+    match None if value is None else part:
+        case "routines":
+            yield from ((routine_ref(one), oid_of.routine(one)) for one in value)
+        case "types":
+            yield Ref("type", name), oid_of.user_types(name)[0]
+            yield from ((Ref("label", name, one), oid_of.member("label", name, one)) for one in value.labels or ())
+        case "views" | "indexes":
+            yield Ref("relation", name), oid_of.relation(name)
+        case "collations":
+            yield Ref("collation", name), oid_of.named("collation", name)
+
+
+def _note_positions(found: Changes, owner: str, former: Sequence[str], names: Sequence[str]) -> None:
+    """Unless a column was dropped, a name that has left its position counts as lost."""
+    pairs = zip(former, names, strict=False) if len(names) >= len(former) else ()
+    found.dropped.update(Ref("column", owner, old) for old, new in pairs if old != new)
 
 
 def _note_relation(found: Changes, before: Dictionary, after: Dictionary, old: Any) -> None:
@@ -81,35 +85,26 @@ def _columns(dictionary: Dictionary, table: Table) -> dict[object, str]:
     return dict(zip(dictionary.column_ids_of(table), table.column_names, strict=True))
 
 
-def _changed(objects: PersistentMap[str, T], others: PersistentMap[str, T]) -> list[T]:
-    """The objects that `others` lacks or has in another form."""
-    return [objects[name] for name in objects.changed_keys(others) if name in objects]
-
-
 def _note_view(found: Changes, before: Dictionary, after: Dictionary, old: View) -> None:
-    added = [one for one in _changed(after.views, before.views) if one.name not in before.views]
-    candidates = [after.views[old.name]] if old.name in after.views else added
+    """A view that was dropped and created again has the same OID, so only an equal query proves a column's rename."""
+    new, text = after.views[found.name(old.name)], StoredText(old.query, "query", old)
     with suppress(DataError, NotSupportedError, ProgrammingError):
-        columns = {one.name: definition_binder().column_names(one.name, after) for one in candidates}
         former = definition_binder().column_names(old.name, before)
-        found.reshaped.update(columns.keys() & {old.name})
-        query = explicit_query(followed_view(old, before, after, found), after)
-        if len(alike := [one.name for one in candidates if explicit_query(one, after) == query]) == 1:
-            found.rename(Ref("relation", old.name), alike[0])
-            for name, new in zip(former, columns[alike[0]], strict=True):
-                found.rename(Ref("column", old.name, name), new)
+        names = definition_binder().column_names(new.name, after)
+        found.reshaped.add(old.name)
+        with suppress(DataError, NotSupportedError, ProgrammingError):
+            restored = replace(after, views=after.views.set(new.name, replace(old, name=new.name)))
+            followed = followed_entry(place_of("views", old.name, text, found), text, before, restored, found)
+            if explicit_query(followed, after) == explicit_query(new, after):
+                for name, new_name in zip(former, names, strict=True):
+                    found.rename(Ref("column", old.name, name), new_name)
+                return
+        _note_positions(found, old.name, former, names)
 
 
-def followed_view(view: View, before: Dictionary, after: Dictionary, changes: Changes) -> View:
-    """A view of `before` with its query for `after`. Raises an error if it has lost something that it uses."""
-    text = StoredText(view.query, "query", view)
-    place, bound = place_of("views", view.name, text, Changes()), checked_definition(text, before)
+def followed_entry(place: Place, text: StoredText, before: Dictionary, after: Dictionary, changes: Changes) -> Any:
+    """The entry of `after` with a text of `before` printed for it. Raises an error if that has lost an object."""
+    bound = checked_definition(text, before)
     if bound.references & changes.dropped:
-        raise NotSupportedError("the query uses a dropped object")
-    after = replace(after, views=after.views.set(view.name, view))
-    return reprinted(before, after, changes, {place: text}, {place: bound}).views[view.name]
-
-
-def in_reading_order(dictionary: Dictionary, views: set[str]) -> list[str]:
-    """The views, each after those that it reads."""
-    return sorted(views, key=lambda name: (-len(views_reading(dictionary, {name})), name))
+        raise NotSupportedError("the definition uses a dropped object")
+    return value_of(reprinted(before, after, changes, {place: text}, {place: bound}), *place.entry)

@@ -58,7 +58,7 @@ def with_defaults_of(below: Dictionary, database: str) -> Dictionary:
     return replace(below, access=replace(access, defaults=EMPTY_MAP.updated(own)))
 
 
-def with_borrowed(temporary: Dictionary, below: Dictionary, statement: DdlStatement) -> Dictionary:
+def with_borrowed(temporary: Dictionary, below: Dictionary, statement: DdlStatement | None = None) -> Dictionary:
     """The dictionary on which a statement about temporary objects runs.
 
     It borrows the permanent types, schemas, extensions and default privileges, and the routines and sequences in use.
@@ -67,7 +67,7 @@ def with_borrowed(temporary: Dictionary, below: Dictionary, statement: DdlStatem
     borrowed = {part: getattr(below, part) for part in ("types", "schemas", "extensions", *BORROWED_PARTS)}
     made = replace(temporary, access=access, **borrowed)
     made = _with_routines(made, below, temporary)
-    after = made.with_ddl(statement)
+    after = made if statement is None else made.with_ddl(statement)
     made = _with_routines(made, below, after, *_using_expressions(statement))
     used = filter(below.sequences.__contains__, _names_in_use(after, statement))
     sequences = {name: replace(below.sequences[name], owned_by=None) for name in used}
@@ -90,12 +90,12 @@ def _with_routines(made: Dictionary, below: Dictionary, users: Dictionary, *text
     return replace(made, routines=made.routines.updated(found))
 
 
-def _using_expressions(statement: DdlStatement) -> list[str]:
+def _using_expressions(statement: DdlStatement | None) -> list[str]:
     actions = statement.actions if isinstance(statement, AlterTable) else ()
     return [action.using for action in actions if isinstance(action, SetType) and action.using is not None]
 
 
-def _names_in_use(dictionary: Dictionary, statement: DdlStatement) -> Iterator[str]:
+def _names_in_use(dictionary: Dictionary, statement: DdlStatement | None) -> Iterator[str]:
     terms = [*dictionary.references.entries]
     terms += [term for text in _using_expressions(statement) for term in expression_terms(text, "")]
     yield from (term[1] for term in terms if term[0] == "name")

@@ -51,8 +51,8 @@ class TemporaryTables:
         commit(transaction)
         self.catalog = None if after is None or is_empty(after) else after
         self._release(_beside(before, after), copied)
-        if has_ddl and self.catalog is not None and self.catalog.dictionary.views:
-            self.catalog = self.catalog.over(self._engine)  # Only committed objects have IDs that views can follow.
+        if has_ddl and self.catalog is not None:
+            self.catalog = self.catalog.over(self._engine)  # Only committed objects have IDs that texts can follow.
 
     def forget(self) -> None:
         """Drop all temporary tables, at the end of the session or for DISCARD TEMP."""

@@ -116,3 +116,26 @@ def test_a_view_does_not_read_the_field_that_takes_over_a_name(owner, connect):
     run(connect(), "ALTER TYPE point2 RENAME ATTRIBUTE x TO z; ALTER TYPE point2 RENAME ATTRIBUTE y TO x")
     with pytest.raises(ProgrammingError, match='relation "xs" does not exist'):
         owner.execute("TABLE xs")
+
+
+DEFAULT = "CREATE TEMP TABLE t (a int DEFAULT s.f(0) * nextval('s.n') CHECK (s.f(a) = 1))"
+INSERT = "INSERT INTO t DEFAULT VALUES RETURNING a"
+BODY = "CREATE FUNCTION pg_temp.g(k s.e) RETURNS int RETURN (SELECT a FROM s.one WHERE k = 'x')"
+
+
+@pytest.mark.parametrize("is_own", [True, False])
+@pytest.mark.parametrize(
+    ("definition", "script", "use"),
+    [
+        (DEFAULT, "CREATE FUNCTION s.f(int) RETURNS int RETURN 2", INSERT),
+        (DEFAULT, "ALTER SEQUENCE s.n RENAME TO z; CREATE SEQUENCE s.n START 5", INSERT),
+        (DEFAULT, "ALTER SCHEMA s RENAME TO z", INSERT),
+        (BODY, f"{SWAP}; ALTER TABLE s.one ADD k s.e; ALTER TYPE s.e RENAME TO z", "SELECT pg_temp.g('x')"),
+        ("SELECT", "ALTER VIEW s.p RENAME TO z; CREATE VIEW s.p AS SELECT 0 AS c", "SELECT c - 1 FROM w"),
+        ("SELECT", "ALTER TYPE s.e RENAME TO z; CREATE TYPE s.e AS ENUM ('y')", "SELECT a FROM w"),
+    ],
+)
+def test_definitions_keep_their_objects(owner, connect, query, definition, script, use, is_own):
+    run(owner, f"CREATE FUNCTION s.f(numeric) RETURNS int RETURN 1; CREATE SEQUENCE s.n; {definition}")
+    run(owner if is_own else connect(), script)
+    assert query(owner, use) == [(1,)]

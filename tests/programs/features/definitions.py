@@ -26,6 +26,8 @@ QUERIES = (
     "SELECT * FROM lt NATURAL JOIN lu",
     "SELECT a, b, c FROM lt FULL JOIN lu USING (a)",
     "SELECT j.b, c FROM (lt JOIN lv USING (id)) j",
+    "SELECT to_json(j)::text, j.* FROM (lt JOIN lv USING (id)) j",
+    "SELECT (a).lf, 'lf'::regproc::text AS x, 'lf(numeric)'::regprocedure::text AS k FROM lt",
     "SELECT x, b FROM lt s (k, x)",
     "SELECT lt.a, c FROM lt, lu WHERE b = c",
     "SELECT b FROM lt WHERE EXISTS (SELECT * FROM lu WHERE c = b)",
@@ -63,6 +65,7 @@ OTHERS = (
     "CREATE POLICY d ON lu USING (lf(c) > 8 AND lu.id IN (SELECT x FROM generate_series(1, 4) x))",
     "CREATE TRIGGER d BEFORE INSERT ON lt FOR EACH ROW WHEN (NEW.m = 'y' AND lf(NEW.a) > 7) EXECUTE FUNCTION lskip()",
     "ALTER TABLE lt ADD CHECK (m <> 'x' OR lf((p).a) = 2)",
+    "ALTER TABLE lu ADD CHECK (lf(a) > 0)",
     "ALTER TABLE lu ALTER c SET DEFAULT lf(2) + 0 * nextval('ls')",
     "ALTER TABLE lt ADD g integer GENERATED ALWAYS AS (lf(b)) STORED",
     "CREATE INDEX ON lt (((p).n)) WHERE m > 'x'",
@@ -76,6 +79,10 @@ def _define(g, name):
     is_storable = "(lu)" not in query and "regclass" not in query
     function, call = f"CREATE FUNCTION {name}", f"SELECT {name}"
     options = {
+        (
+            "CREATE TABLE IF NOT EXISTS pg_temp.lw (a bigint DEFAULT lf(1) + 0 * nextval('ls') CHECK (lf(a) > 0), m le DEFAULT 'y')",
+            "INSERT INTO lw DEFAULT VALUES RETURNING *",
+        ): 1,
         (f"CREATE VIEW {name} AS {query}", shown): 5,
         (f"CREATE MATERIALIZED VIEW {name} AS {query}", f"REFRESH MATERIALIZED VIEW {name}"): is_storable,
         (f"{function}(k integer) RETURNS SETOF text BEGIN ATOMIC {rows}; END", f"{call}(1)"): 3,
@@ -139,7 +146,7 @@ def change_objects_under_definitions(g):
     yield from ("GRANT ALL ON SCHEMA lab, annex TO PUBLIC", "SET search_path = lab, public", *OBJECTS)
     with suppress(Unavailable):
         yield from _changes(g)
-    yield from ("RESET search_path", "DROP SCHEMA lab, annex, defined CASCADE")
+    yield from ("RESET search_path", "DROP SCHEMA lab, annex, defined CASCADE", "DROP TABLE IF EXISTS lw")
 
 
 def _changes(g):
