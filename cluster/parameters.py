@@ -301,6 +301,7 @@ class ClusterParams:
     confined: bool = False
     election_timeout_ms: int = 1000
     stall_timeout_ms: int = 3000
+    fallback_secret: str | None = field(default=None, repr=False)
     tcp: TcpParameters = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -311,6 +312,9 @@ class ClusterParams:
         self._check_nodes()
         self._check_numbers()
         check_secret(self.secret)
+        check_secret(self.fallback_secret)
+        if self.fallback_secret is not None and self.secret is None:
+            raise wrong("fallback_secret", "needs a secret")
         check_bool("secret_required", self.secret_required)
         if check_bool("confined", self.confined) and not (self.hub_only and self.secret is None):
             raise wrong("confined", "needs hub_only, and cannot be combined with a secret")

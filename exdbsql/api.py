@@ -38,6 +38,7 @@ from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
 from exdbsql.replication.site_commands import SiteCommands
 from exdbsql.replication.storage_health import repairs_itself, storage_state
+from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import (
@@ -322,6 +323,12 @@ def open_durable(
         checks_tables = True  # the replay may have met the damage in a node-local table
 
 
+def _keyring(params: ClusterParams) -> Keyring:
+    if params.confined and (tls := params.tcp.ssl_params) is not None:
+        return Keyring((), params.nodeId, tls.pkey_file_pem or tls.cert_file_pem)
+    return Keyring(filter(None, (params.secret, params.fallback_secret)))
+
+
 def _opened_with(schema: model.Dictionary, database: Database) -> Database:
     database.backups.schema = schema
     return database
@@ -376,7 +383,7 @@ def join_cluster(
         confined=params.confined,
         **options,
     )
-    engine.may_repair = True
+    engine.may_repair, engine.keyring = True, _keyring(params)
     replication.save_rows_in(folder, {at for at, one in enumerate(params.nodes) if one.qrank})
 
     def synchronised() -> None:
@@ -395,7 +402,7 @@ def join_cluster(
         diverged=replication.diverged,
         confinement=SiteCommands(engine),
         definitions=lambda: packed_definitions(engine),
-        first_command=None if seed is None else lambda: seed.pending_command(engine),
+        first_command=None if seed is None else lambda: seed.pending_command(engine, node.status().cluster),
         restored=None if staged is None else staged.replicated_state(params),
         peer_service=replication.sql_addresses,
         sequences=ReplicatedSequences(engine.sequences),
@@ -406,6 +413,9 @@ def join_cluster(
         staged.load_own_rows(engine)
     detached = bool(params.mode_mask & ModeMask.START_DETACHED)
     awaits_seed = seed is not None and seed.pending_command(engine) is not None
+    if seed is not None and awaits_seed and not params.hub_only:
+        for site in seed.data.access.admissions:
+            node.operator.check_admission(site)
     if seed is not None and awaits_seed and detached and (storage is None or not storage.is_alone):
         seed.data.load_rows(engine, {TableKind.REPLICATED})  # attach() replaces them with the rows of the cluster
     replication.attach_node(

@@ -18,6 +18,7 @@ import click
 
 from exdbsql.shell.render.settings import FORMATS
 from exdbsql.shell.subcommands.backup import backup, restore, salvage, verify
+from exdbsql.shell.subcommands.confine import confine
 from exdbsql.shell.subcommands.dump import dump
 from exdbsql.shell.subcommands.exits import or_exit
 from exdbsql.shell.subcommands.importing import import_
@@ -73,6 +74,8 @@ def certs(folder: Path, add: str | None, host: str | None, alt_names: tuple[str,
         return
     for path, expiry in or_exit(lambda: renew(folder, host, alt_names, days)).items():
         click.echo(f"wrote {path}, valid until {expiry:%Y-%m-%d}" if expiry else f"wrote {path}")
+        if path.suffix == ".sql":
+            click.echo("Run that script on the hub, which does not know the site's new key.")
     click.echo("Copy each file to its host. The nodes need no restart.")
 
 
@@ -260,6 +263,7 @@ def _peer_credentials(path: Path) -> dict[str, Any]:
 
 
 main.add_command(init)
+main.add_command(confine)
 main.add_command(status)
 main.add_command(backup)
 main.add_command(restore)

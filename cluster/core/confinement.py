@@ -19,3 +19,7 @@ class Confinement:
     def redact(self, command: bytes) -> bytes:
         """The command as a site may see it. Its effect on the replicated state must be the same."""
         return command
+
+    def is_confidential(self, data: bytes) -> bool:
+        """Whether a site must get a snapshot in place of the COMMAND entry with this data."""
+        return False

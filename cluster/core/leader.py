@@ -519,6 +519,8 @@ class Leader:
             p.probe()  # the next turn begins a snapshot
             return
         assert term is not None
+        if to in c.sites.confined and self._withholds(p, entries):
+            return
         if entries and self._forbids_early_commit(to, entries[-1]):
             c.send(to, GuardedAppend(c.cluster, c.term, prev, term, entries, c.commit, c.begun.get(term, 0)))
         else:
@@ -529,6 +531,17 @@ class Leader:
         p.sent_commit = min(c.commit, prev + len(entries))
         if p.state == REPLICATE:
             p.next += len(entries)
+
+    def _withholds(self, p: Progress, entries: tuple[Entry, ...]) -> bool:
+        """Keep a confidential command from a confined site. A snapshot replaces it once it is applied."""
+        c = self.core
+        for index, entry in enumerate(entries, p.next):
+            if entry.kind == COMMAND and c.config.confinement.is_confidential(entry.data):
+                p.probe()
+                if index <= c.applied and c.repair.may_send:
+                    self.begin_snapshot(p)
+                return True
+        return False
 
     def _forbids_early_commit(self, to: int, last: Entry) -> bool:
         """An early commit would bypass the leases of other followers, and makes this node's readers wait."""

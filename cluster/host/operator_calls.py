@@ -62,7 +62,8 @@ class OperatorCalls:
         """Raise an error if the node with this ID cannot be a confined site."""
         runtime = self._listener.runtime
         check_int("node id", node_id, 0, MAX_NODE_ID)
-        if node_id == runtime.node_id or runtime.replica.core.configuration.rank(node_id):
+        members = runtime.replica.core.configuration.members or runtime.replica.config.members
+        if node_id == runtime.node_id or any(one.rank for one in members if one.node_id == node_id):
             raise ClusterError(f"cannot admit site {node_id}: it is a voter or this node")
         if not runtime.replica.config.durable or runtime.params.quorumCallback is not None:
             raise ClusterError(f"cannot admit site {node_id}: the cluster must be durable, and have no quorumCallback")

@@ -284,6 +284,7 @@ class Runtime:
             listen=params.listen,
             configured=[node.addr for node in params.nodes],
             secret=params.secret,
+            fallback_secret=params.fallback_secret,
             secret_required=params.secret_required,
             hub_only=self.replica.config.hub_only,
         )

@@ -25,6 +25,7 @@ import ssl
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import cycle
 from typing import Any, Final, Protocol
 
 from exdbsql.cluster.core.budget import Budget
@@ -169,6 +170,7 @@ class TcpTransport:
         listen: str | None = None,
         configured: Sequence[str] = (),
         secret: str | None = None,
+        fallback_secret: str | None = None,
         secret_required: bool = True,
         hub_only: bool = False,
     ) -> None:
@@ -185,6 +187,7 @@ class TcpTransport:
         self._hub_only = hub_only
         self._detector = FailureDetector(parameters)
         self._requires_secret = secret is not None and secret_required
+        self._offers = [*(() if self._requires_secret else [None]), *filter(None, (secret, fallback_secret))]
         self.parameters = parameters
         self.send_buffer = send_buffer or SEND_BUFFER
         self.pool = pool
@@ -379,12 +382,12 @@ class TcpTransport:
         return task
 
     async def _dial_for_ever(self, peer: Peer, channel: str) -> None:
-        proves = self._requires_secret
+        offers = cycle(self._offers)
+        secret = next(offers)
         while not (self._closing or peer.is_site):
             peer.has_dialled.clear()
-            if not await self._hold_connection(peer, channel, proves):
-                # While the secret is optional, a peer may require it or not know it, so the attempts alternate.
-                proves = self._requires_secret or not proves
+            if not await self._hold_connection(peer, channel, secret):
+                secret = next(offers)  # While a secret is introduced or changed, the peer may expect any of them.
             if (channel != CONTROL and not peer.up) or not (peer.wanted or peer.links()):
                 return
             await asyncio.sleep(self.parameters.connectInterval / 1000)
@@ -393,15 +396,15 @@ class TcpTransport:
                     async with asyncio.timeout(RARE_DIAL_S):
                         await peer.has_dialled.wait()
 
-    async def _hold_connection(self, peer: Peer, channel: str, proves: bool) -> bool:
+    async def _hold_connection(self, peer: Peer, channel: str, secret: str | None) -> bool:
         """Try the peer's addresses. Return True when an admitted connection has ended, or False if there was none."""
         for addr in peer.addresses():
             link = await self._dial(peer, addr)
             if link is None:
                 continue
             link.node_id, link.channel, link.addr = peer.node_id, channel, addr
-            if proves and self._secret is not None:
-                proof = DiallerProof(self._secret, peer.node_id)
+            if secret is not None:
+                proof = DiallerProof(secret, peer.node_id)
                 link.proof = proof
                 link.send(proof.first_frame())
             else:

@@ -50,6 +50,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet, write_set_of
 from exdbsql.engine.txn.writes.references import check_new_orphans
+from exdbsql.schema.changes.sealing import is_sealed
 from exdbsql.schema.errors import ConflictError, Error
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
@@ -372,6 +373,9 @@ def _certified(
     with completing(database.rehearsals.pop(resolved.rehearsal, None)) as builder:
         written = {one.table_id: one.rows for one in write_set.tables}
         schema_change = prepare_schema_change(database, resolved, written, builder=builder, verifies=verifies)
+    has_roles = any(write.part in ("roles", "admissions") for write in resolved.delta.writes)
+    if has_roles and not is_sealed(schema_change.made.access):
+        raise definitions_conflict()
     ids = schema_change.ids
     seed_keys = IndexKeys(0) if resolved.is_seed and has_keys else None  # No entry is concurrent with the first.
     tables = tuple(

@@ -18,6 +18,7 @@ from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.engine.txn.row_mapping import RowMapping, Source
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.changes.sealing import with_sealed_verifiers
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import delta_between
 from exdbsql.schema.threads.decimal_context import in_own_context
@@ -41,7 +42,7 @@ def resolve(database: EngineState, transaction: Transaction, catalog: PrivateCat
     ]
     delta = delta_between(
         base,
-        made,
+        with_sealed_verifiers(base.access, made, database.keyring) if database.in_cluster else made,
         roles=sorted({step.role for step in catalog.steps}),
         relations=[relation.name for relation in relied_on if relation is not None],
     )

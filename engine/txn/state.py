@@ -47,6 +47,7 @@ from exdbsql.engine.txn.sequences import Detached, SequenceLog, SequenceValues
 from exdbsql.engine.txn.serializable import RecentChanges, SerializableTransaction
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.distribution.hybrid_clock import wall_clock_us
 from exdbsql.schema.errors import InterfaceError, NotSupportedError
@@ -113,6 +114,7 @@ class EngineState:
         on_discarded: called with rows and indexes that no new snapshot can read. It must not block.
         on_doubtful_rows: called with definitions and node-local rows, before DDL or a snapshot may discard these.
         has_level_4: tells whether that feature level is active. Lineages and the casts of foreign keys need it.
+        keyring: seals and opens password verifiers.
         records_layouts: whether DDL maintains the dictionary's row layouts, which need feature level 3.
         after_schema_change: called under the commit lock, with the definitions that were replaced.
         before_ddl: called before each DDL statement on permanent objects. It tells whether level 3 is active.
@@ -182,6 +184,7 @@ class EngineState:
         self.on_discarded: Callable[[Footprint], None] = lambda discarded: None
         self.on_doubtful_rows: Callable[[Dictionary, list[DoubtfulRows]], None] = lambda definitions, rows: None
         self.records_layouts = True
+        self.keyring = Keyring()
         self.has_level_4: Callable[[], bool] = lambda: True
         self.after_schema_change: Callable[[Definitions], None] = lambda before: None
         self.has_other_writers: Callable[[], bool] = bool

@@ -40,6 +40,7 @@ from exdbsql.engine.txn.session_sequences import NO_SESSION_VALUES, Sequences, S
 from exdbsql.engine.txn.triggers.deferred import DeferredEvents, check_definitions_kept
 from exdbsql.engine.txn.waivers import Waiver
 from exdbsql.schema.changes.temporary_objects import with_current_roles
+from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.errors import InterfaceError, OperationalError
 from exdbsql.schema.lexer.stored_names import is_temporary_name
 from exdbsql.schema.model.access import Access
@@ -384,6 +385,11 @@ class Transaction(Reads):
     def database_name(self) -> str:
         """current_database()."""
         return self._database.name
+
+    @property
+    def keyring(self) -> Keyring:
+        """The keys for sealed password verifiers."""
+        return self._database.keyring
 
     # Sequences
 

@@ -22,6 +22,7 @@ from exdbsql.auth.peer import Peer
 from exdbsql.auth.scram import ClientExchange, ServerExchange, proofs_in
 from exdbsql.auth.tls import ServerCertificate
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.credentials.passwords import ITERATIONS, SALT_BYTES, Verifier, parse_verifier
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.access import SUPERUSER, Access
@@ -43,7 +44,7 @@ class AuthPolicy:
 
     Attributes:
         method: who needs a password: all clients ("password"), those that are not local ("auto"), or none ("trust").
-        initial_verifier: the superuser's verifier while the database stores none.
+        initial_verifier: the superuser's verifier while the database stores none, and always on a confined site.
         certificate: enables TLS.
         require_ssl: whether clients that are not local must use TLS.
         timeout_s: the time from connecting to the end of the login.
@@ -66,11 +67,16 @@ class Authenticator:
     """Applies a policy to the current roles, which `access` returns. Its methods may be called from any thread."""
 
     def __init__(
-        self, policy: AuthPolicy, access: Callable[[], Access], clock: Callable[[], float] = time.monotonic
+        self,
+        policy: AuthPolicy,
+        access: Callable[[], Access],
+        clock: Callable[[], float] = time.monotonic,
+        keyring: Keyring | None = None,
     ) -> None:
         self.policy = policy
         self.pending = PendingConnections(policy.max_pending)
         self._access = access
+        self._keyring = keyring or Keyring()
         self._lock = new_lock()
         self._user_failures = RateLimit(FAILURES_PER_USER, USER_INTERVAL_S, clock)
         self._source_failures = RateLimit(FAILURES_PER_SOURCE, SOURCE_INTERVAL_S, clock)
@@ -136,10 +142,11 @@ class Authenticator:
         return attempt.role
 
     def _verifier(self, name: str) -> Verifier | None:
-        access = self._access()
-        text = access.verifier_for_login(name)
-        if name == SUPERUSER and access.roles[name].login and access.roles[name].verifier is None:
+        access, site = self._access(), self._keyring.site
+        if name == SUPERUSER and (site is not None or access.roles[name].verifier is None):
             text = self.policy.initial_verifier
+        else:
+            text = self._keyring.open(access.verifier_for_login(name)) if access.site_of_login(name) == site else None
         return None if text is None else parse_verifier(text)
 
     def _wait_s(self, peer: Peer, name: str) -> float:
@@ -176,6 +183,10 @@ class Authenticator:
             return "the role does not exist"
         if not role.login:
             return "the role is not permitted to log in"
+        if (site := self._access().site_of_login(name)) != self._keyring.site:
+            return "the role is not a login of this site" if site is None else f"the role is a login of site {site}"
+        if role.verifier is not None and self._keyring.open(role.verifier) is None:
+            return "the password is sealed for another cluster secret or site key"
         return "the role has no password" if role.verifier is None else "the password has expired"
 
 

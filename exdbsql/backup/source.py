@@ -25,6 +25,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.image import OWN, image
 from exdbsql.engine.mvcc.base.atomic import copy_of
 from exdbsql.replication.backup_marks import MARK, missed_mark
+from exdbsql.schema.changes.sealing import for_backup
 from exdbsql.schema.errors import BusyError, ClusterError, Error, InternalError, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import TableKind
@@ -173,7 +174,7 @@ class _Snapshot:
         engine, nodes = self._engine, tuple(sorted(self._sections.keys() - {REPLICATED}))
         place = self._cluster_id, self._position, engine.node_id
         info = BackupInfo(engine.name, self._time, self._rows, *place, nodes, self._is_current)
-        return Manifest(info, schema, self._dictionary, self._sequences)
+        return Manifest(info, schema, for_backup(self._dictionary, engine.keyring), self._sequences)
 
     def records(self, manifest: Manifest) -> Iterator[tuple[int, bytes]]:
         yield MANIFEST, manifest.to_bytes()

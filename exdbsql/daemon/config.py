@@ -292,6 +292,7 @@ class ClusterSection(_Section):
     listen: NodeAddress | None = None
     secret: str | None = Field(default=None, repr=False)
     secret_file: LocalPath | None = Field(default=None, min_length=1)
+    fallback_secret_file: LocalPath | None = Field(default=None, min_length=1)
     secret_required: bool = True
     hub_only: bool = False
     confined: bool = False
@@ -319,7 +320,7 @@ class ClusterSection(_Section):
     def _as_parameters(self) -> "ClusterSection":
         """What only the cluster's own check finds."""
         try:
-            self.model_copy(update={"secret_file": None}).parameters(resolve=lambda name: Path(name).absolute())
+            self.model_copy(update=dict.fromkeys(_SECRET_FILES)).parameters(resolve=lambda name: Path(name).absolute())
         except InvalidParameterError as error:
             raise ValueError(_in_one_line(error)) from None
         return self
@@ -328,7 +329,9 @@ class ClusterSection(_Section):
         """The same as an object for `open_database`; `resolve` locates the secret and the TLS files."""
         values = {name: getattr(self, name) for name in _PASSED_ON}
         if self.secret is None and self.secret_file is not None:
-            values["secret"] = _read_secret(resolve(self.secret_file))
+            values["secret"] = _read_secret("secret_file", resolve(self.secret_file))
+        if self.fallback_secret_file is not None:
+            values["fallback_secret"] = _read_secret("fallback_secret_file", resolve(self.fallback_secret_file))
         return ClusterParams(
             nodes=[ClusterNodeParams(node.addr, node.qrank) for node in self.nodes],
             nwparams=self._resolved(resolve),
@@ -354,13 +357,14 @@ class ClusterSection(_Section):
         return nodes
 
 
+_SECRET_FILES = ("secret_file", "fallback_secret_file")
 _PASSED_ON = tuple(
-    name for name in ClusterSection.model_fields if name not in ("nodes", "nwparams", "window", "secret_file")
+    name for name in ClusterSection.model_fields if name not in ("nodes", "nwparams", "window", *_SECRET_FILES)
 )
 _FILES = ("cert_file_pem", "pkey_file_pem", "ca_file", "ca_path")
 
 
-def _read_secret(path: Path) -> str:
+def _read_secret(key: str, path: Path) -> str:
     try:
         secret = decode_file(path.read_bytes()).strip()
         check_secret(secret)
@@ -368,7 +372,7 @@ def _read_secret(path: Path) -> str:
             log.warning("every user can read the cluster secret in %s: set its mode to 0600", path)
     except (OSError, UnicodeError) as error:
         why = error.strerror if isinstance(error, OSError) else "it is not text"
-        raise _wrong(path, f"cluster.secret_file cannot be read: {why}") from None
+        raise _wrong(path, f"cluster.{key} cannot be read: {why}") from None
     except InvalidParameterError as error:
         raise _wrong(path, error.message) from None
     return secret

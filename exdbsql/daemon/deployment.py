@@ -24,15 +24,17 @@ from exdbsql.daemon.certificates import Authority, expiry_of, new_key
 from exdbsql.daemon.generated_files import create_files, replace_file
 from exdbsql.daemon.initialize import InitPlan
 from exdbsql.daemon.ports import LOOPBACK
+from exdbsql.daemon.site_roles import ADMIT_SCRIPT, GROUP, SAMPLE_GRANTS, SAMPLE_POLICIES, admit_script
 from exdbsql.daemon.site_schedules import SAMPLE_SCHEMA, hub_schedules, read_schedules, sample_schedules
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import InterfaceError
 
 CERTIFICATE_DAYS: Final = 365
 
-_MANIFEST: Final = "deployment.json"
+MANIFEST: Final = "deployment.json"
 _SCHEDULES: Final = "site-schedules.toml"
-_SHARED: Final = ("schema.sql", "ca.crt", "cluster.secret", "admin.password")
+_PUBLIC: Final = ("schema.sql", "ca.crt")
+_SHARED: Final = (*_PUBLIC, "cluster.secret", "admin.password")
 _LABEL: Final = r"[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9_])?"
 _HOST_NAME: Final = re.compile(rf"(?:{_LABEL}\.)*(?!\d+$){_LABEL}")
 
@@ -60,7 +62,7 @@ require_ssl = true
 [cluster]
 nodeId = {node_id}  # this node's index in the list
 listen = "{cluster_listen}"  # the bind address; peers dial the address in the list
-secret_file = "cluster.secret"
+{secret}
 {hub_only}nodes = [
 {members}
 ]
@@ -72,6 +74,8 @@ ca_file = "ca.crt"
 check_hostname = true
 """
 
+SECRET_LINE: Final = 'secret_file = "cluster.secret"'
+CONFINED_LINE: Final = "confined = true  # this site has no cluster secret; the hub knows its key"
 _HUB_ONLY: Final = "hub_only = true  # this site dials the voters, and needs no link to other sites\n"
 
 _HTTP: Final = """
@@ -81,12 +85,14 @@ allowed_hosts = {names}  # the host names that clients may use in URLs
 """
 
 
-class _Manifest(BaseModel):
+class Manifest(BaseModel):
     """The position of a host in `hosts` is its node id.
 
     Attributes:
         sites: the hosts of rank 0.
         is_local: all nodes run on loopback. A host is then only the name of a folder, and node i adds i to each port.
+        is_confined: the sites are confined.
+        confining_step: the last step of an unfinished ``exdbsql confine``, or 0.
     """
 
     name: str
@@ -97,6 +103,11 @@ class _Manifest(BaseModel):
     alt_names: dict[str, list[str]] = {}
     sites: list[str] = []
     is_local: bool = False
+    is_confined: bool = False
+    confining_step: int = 0
+
+    def confines(self, host: str) -> bool:
+        return self.is_confined and host in self.sites
 
     @property
     def voters(self) -> list[int]:
@@ -122,9 +133,9 @@ class _Manifest(BaseModel):
     def add(self, text: str, is_site: bool = False) -> str:
         host = _checked_host(text)
         if host in self.hosts:
-            raise _invalid(f"host {host} is already in the cluster")
+            raise invalid(f"host {host} is already in the cluster")
         if len(self.hosts) >= MAX_MEMBERS:
-            raise _invalid(f"a cluster has at most {MAX_MEMBERS} nodes")
+            raise invalid(f"a cluster has at most {MAX_MEMBERS} nodes")
         self.hosts.append(host)
         if is_site:
             self.sites.append(host)
@@ -150,48 +161,79 @@ def write_deployment(
     sites: Sequence[str] = (),
     schedules: Path | None = None,
     is_local: bool = False,
+    is_confined: bool = False,
 ) -> list[Path]:
     """Write a new deployment and return the folders of the hosts and then of the sites.
 
     Args:
         schedules: a file with the schedules of each site. Without it, sites get sample tables and schedules.
         is_local: run all nodes on loopback. `hosts` and `sites` then only name the folders.
+        is_confined: give the sites none of the hub's secrets. The hub's start-up schema admits them.
 
     Raises:
         InterfaceError: an argument is invalid, or a file exists or cannot be written.
     """
-    manifest = _Manifest(
-        name=name, sql_port=sql_port, cluster_port=cluster_port, http_port=http_port, is_local=is_local
+    manifest = Manifest(
+        name=name,
+        sql_port=sql_port,
+        cluster_port=cluster_port,
+        http_port=http_port,
+        is_local=is_local,
+        is_confined=is_confined,
     )
     for host in hosts:
         manifest.add(host)
     for host in sites:
         manifest.add(host, is_site=True)
-    authority = Authority.create()
-    shared = {
-        "schema.sql": SAMPLE_SCHEMA if sites and schedules is None else _SCHEMA,
-        "ca.crt": authority.certificate,
-        "cluster.secret": secrets.token_hex(32) + "\n",
-        "admin.password": secrets.token_hex(16) + "\n",
-    }
+    shared = {"schema.sql": _SCHEMA, **new_secrets()}
+    authority = Authority(shared["ca.crt"], shared["ca.key"])
+    if sites and schedules is None:
+        shared["schema.sql"] = SAMPLE_SCHEMA + (SAMPLE_POLICIES if is_confined else "")
     if sites:
         hub = manifest.voters
         shared[_SCHEDULES] = sample_schedules(hub) if schedules is None else read_schedules(schedules, hub)
-    files = {_MANIFEST: manifest.text(), "ca.key": authority.key, **shared}
+    files = {MANIFEST: manifest.text(), **shared}
     for host in manifest.hosts:
         files |= _host_files(manifest, host, authority, shared, CERTIFICATE_DAYS)
+    if is_confined:
+        scripts = [files.pop(f"{site}/{ADMIT_SCRIPT}") for site in manifest.sites]
+        roles = "\n".join([GROUP + (SAMPLE_GRANTS if schedules is None else ""), *scripts])
+        for voter in manifest.voters:
+            files[f"{manifest.hosts[voter]}/schema.sql"] += roles
     create_files(folder, files)
     return [folder / host for host in manifest.hosts]
 
 
+def new_secrets() -> dict[str, str]:
+    """The files of a new authority, cluster secret and superuser's password."""
+    authority = Authority.create()
+    return {
+        "ca.crt": authority.certificate,
+        "ca.key": authority.key,
+        "cluster.secret": secrets.token_hex(32) + "\n",
+        "admin.password": secrets.token_hex(16) + "\n",
+    }
+
+
+def site_identity(manifest: Manifest, host: str, authority: Authority, days: int) -> dict[str, str]:
+    """The files that only one confined site has, with a new key and password."""
+    key = new_key()
+    return {
+        "node.key": key,
+        "node.crt": issue(manifest.model_copy(update={"is_confined": True}), host, authority, key, days),
+        "admin.password": secrets.token_hex(16) + "\n",
+        ADMIT_SCRIPT: admit_script(manifest.hosts.index(host), key),
+    }
+
+
 def is_deployment(folder: Path) -> bool:
     """Whether ``exdbsql init --hosts`` wrote the folder."""
-    return (folder / _MANIFEST).exists()
+    return (folder / MANIFEST).exists()
 
 
 def sql_addresses(folder: Path) -> dict[Path, Address]:
     """The folder and the SQL address of each node, in the order of their ids."""
-    manifest, _ = _open(folder)
+    manifest, _ = open_deployment(folder)
     return {folder / host: manifest.address(host, manifest.sql_port) for host in manifest.hosts}
 
 
@@ -209,53 +251,57 @@ def add_host(
     A site gets the schedules in the file `schedules`, or else those of the deployment.
     Raises InterfaceError or OSError. The manifest changes last, so a failed call can be repeated.
     """
-    manifest, authority = _open(folder)
+    manifest, authority = open_deployment(folder)
     host = manifest.add(host, is_site)
     manifest.set_alt_names(host, alt_names)
-    shared = {name: _read(folder / name) for name in _SHARED}
+    shared = {name: read_text(folder / name) for name in _SHARED}
     if is_site:
         if schedules is None and not (folder / _SCHEDULES).exists():
-            raise _invalid(f"{folder / _SCHEDULES} does not exist", "Give the site's schedules with --schedules.")
+            raise invalid(f"{folder / _SCHEDULES} does not exist", "Give the site's schedules with --schedules.")
         shared[_SCHEDULES] = read_schedules(schedules or folder / _SCHEDULES, manifest.voters)
     elif (folder / _SCHEDULES).exists():
         shared[_SCHEDULES] = read_schedules(folder / _SCHEDULES, manifest.voters)
     files = _host_files(manifest, host, authority, shared, days)
     config = f"{host}/node.toml"
-    if (folder / config).is_file() and _read(folder / config).partition("\n")[0] == files[config].partition("\n")[0]:
+    if (folder / config).is_file() and read_text(folder / config).partition("\n")[0] == files[config].partition("\n")[
+        0
+    ]:
         for name, text in files.items():  # an interrupted call wrote them for the same host and id
             replace_file(folder / name, text)
     else:
         create_files(folder, files)
-    replace_file(folder / _MANIFEST, manifest.text())
+    replace_file(folder / MANIFEST, manifest.text())
     return folder / host
 
 
 def renew(folder: Path, host: str | None, alt_names: Sequence[str], days: int) -> dict[Path, datetime | None]:
     """Renew the certificate of one host or of all. Return the files written, with the expiry of each certificate.
 
-    A host keeps its key, so only one file changes on a running node. A missing key is generated.
-    Raises InterfaceError or OSError.
+    A host keeps its key, so only one file changes on a running node. A missing key is generated, for a confined site
+    with the script that admits it. Raises InterfaceError or OSError.
     """
-    manifest, authority = _open(folder)
+    manifest, authority = open_deployment(folder)
     hosts = manifest.hosts if host is None else [_checked_host(host)]
     files = {}
     for name in hosts:
         if name not in manifest.hosts:
-            raise _invalid(f"host {name} is not one of {', '.join(manifest.hosts)}", "Use --add for a new node.")
+            raise invalid(f"host {name} is not one of {', '.join(manifest.hosts)}", "Use --add for a new node.")
         manifest.set_alt_names(name, alt_names)
         key_path = folder / name / "node.key"
         if key_path.exists():
-            key = _read(key_path)
+            key = read_text(key_path)
         else:
             key = files[key_path] = new_key()
-        files[folder / name / "node.crt"] = _issue(manifest, name, authority, key, days)
-    for path, text in {**files, folder / _MANIFEST: manifest.text()}.items():
+            if manifest.confines(name):
+                files[folder / name / ADMIT_SCRIPT] = admit_script(manifest.hosts.index(name), key, has_role=True)
+        files[folder / name / "node.crt"] = issue(manifest, name, authority, key, days)
+    for path, text in {**files, folder / MANIFEST: manifest.text()}.items():
         replace_file(path, text)
     return {path: expiry_of(text) if path.suffix == ".crt" else None for path, text in files.items()}
 
 
 def _host_files(
-    manifest: _Manifest, host: str, authority: Authority, shared: Mapping[str, str], days: int
+    manifest: Manifest, host: str, authority: Authority, shared: Mapping[str, str], days: int
 ) -> dict[str, str]:
     config = _config_text(manifest, host)
     if manifest.sites:
@@ -263,13 +309,17 @@ def _host_files(
         if host not in manifest.sites:
             schedules = hub_schedules(manifest.voters, manifest.name, schedules)
         config += schedules and f"\n{schedules}"
-    key = new_key()
-    files = {"node.toml": config, "node.key": key, "node.crt": _issue(manifest, host, authority, key, days)}
-    files |= {name: shared[name] for name in _SHARED}
+    files = {"node.toml": config}
+    if manifest.confines(host):
+        files |= site_identity(manifest, host, authority, days) | {name: shared[name] for name in _PUBLIC}
+    else:
+        key = new_key()
+        files |= {"node.key": key, "node.crt": issue(manifest, host, authority, key, days)}
+        files |= {name: shared[name] for name in _SHARED}
     return {f"{host}/{name}": text for name, text in files.items()}
 
 
-def _config_text(manifest: _Manifest, host: str) -> str:
+def _config_text(manifest: Manifest, host: str) -> str:
     http = ""
     if manifest.http_port is not None:
         names = [name for name in manifest.names(host) if _HOST_NAME.fullmatch(name)]
@@ -285,43 +335,51 @@ def _config_text(manifest: _Manifest, host: str) -> str:
         auth="auto" if manifest.is_local else "password",
         sql_listen=manifest.listen(host, manifest.sql_port),
         cluster_listen=manifest.listen(host, manifest.cluster_port),
+        secret=CONFINED_LINE if manifest.confines(host) else SECRET_LINE,
         hub_only=_HUB_ONLY if host in manifest.sites else "",
         members="\n".join(_member_line(manifest, member, host) for member in listed),
     )
 
 
-def _member_line(manifest: _Manifest, member: str, own_host: str) -> str:
+def _member_line(manifest: Manifest, member: str, own_host: str) -> str:
     address = manifest.address(member, manifest.cluster_port)
     if member not in manifest.sites:
         return f'    {{ addr = "{address}" }},'
     return f'    {{ addr = "{address if member == own_host else ""}", qrank = 0 }},  # {member}'
 
 
-def _issue(manifest: _Manifest, host: str, authority: Authority, key: str, days: int) -> str:
+def issue(manifest: Manifest, host: str, authority: Authority, key: str, days: int) -> str:
+    """The certificate of a host. Raises InterfaceError."""
+    site = manifest.hosts.index(host) if manifest.confines(host) else None
     try:
-        return authority.issue(manifest.names(host), key, days)
+        return authority.issue(manifest.names(host), key, days, site=site)
     except ValueError as error:
         hint = f"Check ca.crt, ca.key and {host}/node.key."
-        raise _invalid(f"cannot issue a certificate for {host}: {error}", hint) from None
+        raise invalid(f"cannot issue a certificate for {host}: {error}", hint) from None
 
 
-def _open(folder: Path) -> tuple[_Manifest, Authority]:
+def open_deployment(folder: Path, *, is_confining: bool = False) -> tuple[Manifest, Authority]:
+    """Read the manifest and the authority. Raises InterfaceError."""
     try:
-        manifest = _Manifest.model_validate_json(_read(folder / _MANIFEST))
+        manifest = Manifest.model_validate_json(read_text(folder / MANIFEST))
     except ValidationError as error:
-        raise _invalid(f"{folder / _MANIFEST} is damaged: {error.errors()[0]['msg']}") from None
+        raise invalid(f"{folder / MANIFEST} is damaged: {error.errors()[0]['msg']}") from None
+    if manifest.confining_step and not is_confining:
+        hint = f"Continue with exdbsql confine --step {manifest.confining_step + 1}."
+        raise invalid(f"the sites of {folder} are being confined", hint)
     manifest.hosts = [_checked_host(host) for host in manifest.hosts]
-    return manifest, Authority(_read(folder / "ca.crt"), _read(folder / "ca.key"))
+    return manifest, Authority(read_text(folder / "ca.crt"), read_text(folder / "ca.key"))
 
 
-def _read(path: Path) -> str:
+def read_text(path: Path) -> str:
+    """Read a file of a deployment. Raises InterfaceError."""
     try:
         return path.read_text(encoding="utf-8")
     except FileNotFoundError:
         hint = "Give the folder that `exdbsql init --hosts` or `--sites` wrote."
-        raise _invalid(f"{path} does not exist", hint) from None
+        raise invalid(f"{path} does not exist", hint) from None
     except UnicodeError:
-        raise _invalid(f"{path} is not UTF-8 text") from None
+        raise invalid(f"{path} is not UTF-8 text") from None
 
 
 def _checked_host(text: str) -> str:
@@ -335,9 +393,10 @@ def _checked_host(text: str) -> str:
         address = None
     if address is None or address.is_unspecified or "%" in host:
         hint = "Set ports with --sql-port and --cluster-port." if ":" in host else None
-        raise _invalid(f"{text!r} is not the name or IP address of a host", hint)
+        raise invalid(f"{text!r} is not the name or IP address of a host", hint)
     return str(address)
 
 
-def _invalid(message: str, hint: str | None = None) -> InterfaceError:
+def invalid(message: str, hint: str | None = None) -> InterfaceError:
+    """The error for a wrong argument or file."""
     return InterfaceError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE, hint=hint)

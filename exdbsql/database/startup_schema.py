@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
 from typing import Any, Final, Self
 
+from exdbsql.commands.cluster_statements import AlterCluster
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.definitions.roles import STARTUP_DATABASE, hiding_passwords
 from exdbsql.commands.syntax.control import parse_control
@@ -34,6 +35,8 @@ from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.statements import StatementText, first_keywords, split_statements
 from exdbsql.schema.model.access import INITIAL_ACCESS
+from exdbsql.schema.model.admissions import NO_CLUSTER, Admission
+from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.system_tables import LARGE_OBJECTS
 from exdbsql.schema.versioning.overrides import Overrides, overriding
@@ -203,6 +206,8 @@ class _Script:
             raise NotSupportedError(f"the command {sql.split()[0]} is not supported in a start-up schema")
         elif words[:1] == ("COPY",) and _reads_stdin(sql):
             self._copy(sql)
+        elif words == ("ALTER", "CLUSTER") and (admission := _admission_in(sql)) is not None:
+            self._session.perform(lambda transaction: transaction.execute_ddl(AccessChange("ALTER CLUSTER", admission)))
         elif words[:1] == ("CREATE",) and not {"FUNCTION", "PROCEDURE"}.isdisjoint(first_keywords(sql, 4)):
             self._session.run(sql.replace("\r\n", "\n"))  # Line endings must not change the digest of a body.
         else:
@@ -225,6 +230,16 @@ class _Script:
         if error.statement is not self._text:
             within = error.position if error.statement in (None, statement.text, redact(statement.text)) else None
             error.position, error.statement = statement.offset + (within or 0), self._text
+
+
+def _admission_in(sql: str) -> Admission | None:
+    """The admission of ADMIT SITE. The cluster that commits the seed data binds it to its ID."""
+    from exdbsql.schema.credentials.site_keys import key_text, load_key
+
+    statement = parse_control(sql)
+    if not isinstance(statement, AlterCluster) or (wanted := statement.admission) is None:
+        return None
+    return wanted._replace(key=key_text(load_key(wanted.key)), cluster_id=NO_CLUSTER)
 
 
 def _reads_stdin(sql: str) -> bool:

@@ -53,7 +53,9 @@ def serve_http(
     return HttpService(
         owned,
         parse_address(listen, lowest_port=0),
-        Authenticator(AuthPolicy(auth, certificate=certificate), lambda: owned.dictionary.access),
+        Authenticator(
+            AuthPolicy(auth, certificate=certificate), lambda: owned.dictionary.access, keyring=owned.engine.keyring
+        ),
         allowed_hosts=hosts,
         allow_cleartext_passwords=allow_cleartext_passwords,
     )

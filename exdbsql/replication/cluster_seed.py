@@ -17,6 +17,7 @@ from exdbsql.engine.txn.write_set import write_set_of
 from exdbsql.replication import commit_ids
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema import sqlstate
+from exdbsql.schema.changes.sealing import admitted_to, with_sealed_verifiers
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.model.access import INITIAL_ACCESS
 from exdbsql.schema.model.delta import delta_between
@@ -44,13 +45,16 @@ class ClusterSeed:
         self.data = seed
         self._digest = dictionary.digest()
         self._command: bytes | None = None
+        self._cluster_id = 0
 
-    def pending_command(self, engine: Engine) -> bytes | None:
+    def pending_command(self, engine: Engine, cluster_id: int = 0) -> bytes | None:
         """The command that inserts the data, or None if `engine` is not at the start of a log with these definitions.
 
         Raises:
             OperationalError: the rows exceed the memory limit (53200) or the size of a transaction (54000).
         """
+        if self.data.access.admissions and cluster_id != self._cluster_id:
+            self._command, self._cluster_id = None, cluster_id
         if engine.applied_position:
             self._command = None
         elif self._command is None and engine.dictionary.digest() == self._digest:
@@ -60,7 +64,10 @@ class ClusterSeed:
     def _make_command(self, engine: Engine) -> bytes:
         dictionary, access, sequences = engine.dictionary, self.data.access, self.data.sequences_by_id(engine)
         rows = write_set_of(self.data.changes(engine, {TableKind.REPLICATED}), 0)
-        made = dictionary if access == INITIAL_ACCESS else dictionary.changed(access=access)
+        made = (
+            dictionary if access == INITIAL_ACCESS else dictionary.changed(access=admitted_to(access, self._cluster_id))
+        )
+        made = with_sealed_verifiers(dictionary.access, made, engine.keyring)
         made = replace(made, next_table_id=made.next_table_id + 1)  # aborts a seed that was proposed as text
         positions = {one: (upcoming, False) for one, upcoming in sequences.items()}
         resolved = ResolvedDdl(delta_between(dictionary, made), sequences=positions, is_seed=True)

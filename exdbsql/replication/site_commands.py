@@ -6,11 +6,12 @@ from typing import Final
 import msgpack
 
 from exdbsql.cluster.core.confinement import Confinement
+from exdbsql.cluster.replica.lock_epochs import split_epoch
 from exdbsql.engine.database import Database as Engine
 from exdbsql.replication.node_local_writes import OWN_PART, command_in
 from exdbsql.replication.ranges.grants import RANGES, RangeRequest, read_request, upcoming_of
 from exdbsql.replication.ranges.sizes import RangedSequences
-from exdbsql.replication.state_machine import without_notifications
+from exdbsql.replication.state_machine import has_verifier, without_notifications
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.admissions import Admission
 from exdbsql.schema.types import codec
@@ -48,6 +49,10 @@ class SiteCommands(Confinement):
             size, margin, quota = ranged.size(upcoming, is_durable=True), ranged.margin(upcoming), ranged.site_quota
         kept, foreign = request.kept[-_MAX_INTERVALS:], request.foreign[-_MAX_INTERVALS:]
         return request._replace(size=size * (request.size > 0), margin=margin, kept=kept, foreign=foreign, quota=quota)
+
+    def is_confidential(self, data: bytes) -> bool:
+        """A plain password verifier cannot be redacted, because later DDL compares the digest of its role."""
+        return has_verifier(split_epoch(data)[1])
 
     def redact(self, command: bytes) -> bytes:
         """Remove the notifications, whose payloads can hold the rows of other sites."""

@@ -33,6 +33,7 @@ from exdbsql.engine.txn.write_set import Staged, TableWrites, WriteSet
 from exdbsql.replication.large_rows import Joiner
 from exdbsql.replication.peer_builds import POLL_S
 from exdbsql.replication.stages import Stage, discarded_conflict
+from exdbsql.schema.changes.sealing import with_verifiers
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -89,7 +90,7 @@ class OutgoingRows:
 
     def parts(self) -> Iterator[bytes]:
         """Yield the parts in the order of their numbers."""
-        yield pack(dictionary_to_wire(self._dictionary))
+        yield pack(dictionary_to_wire(with_verifiers(self._dictionary, lambda role: None)))
         batches: list[bytes] = []
         for batch in self._batches():
             batches.append(batch)

@@ -23,7 +23,7 @@ A command is the byte "T" followed by a token and a write set, or one of these m
 
 import itertools
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from typing import Any, Final
 from weakref import WeakKeyDictionary
@@ -58,6 +58,7 @@ from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.ranges.grants import SEQUENCE_RANGES
 from exdbsql.replication.staged_rows import IncomingRows, OutgoingRows, add_staged_rows
 from exdbsql.replication.stages import DISCARD, JOIN, PART, STAGING, Stage, Stages, discarded_conflict
+from exdbsql.schema.credentials.passwords import contains_verifier
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.errors import Error, ProtocolError
@@ -498,6 +499,26 @@ def _ddl_of(prepared: PreparedCommit, builds: Builds | None) -> bytes:
         return b""
     assert prepared.definitions.resolved is not None
     return without_parts(prepared.definitions.resolved, {} if builds is None else builds.ahead).to_bytes()
+
+
+def has_verifier(command: bytes) -> bool:
+    """Whether a command may have a role's plain verifier, because its origin knew of no confined site.
+
+    Rows and notifications do not count, except in a staged part, whose kind only its stage knows.
+    """
+    if command.startswith(_TRANSACTION) or not contains_verifier(command):
+        return False
+    if command.startswith(OWN_PART):
+        return has_verifier(command_in(command))
+    with suppress(ProtocolError):
+        match codec.unpack(command):
+            case [str(kind), *_, bytes(inner)] if kind == _NOTIFY:
+                return has_verifier(inner)
+            case [str(kind), _, bytes(ddl), *_] if kind in (_RESOLVED, _STAGED):
+                return contains_verifier(ddl)
+            case [early_data.PART | early_data.COMMIT, *_]:
+                return False
+    return True
 
 
 def with_notifications(sent: Sent, command: bytes) -> bytes:

@@ -141,6 +141,7 @@ class Login(asyncio.Protocol):
         database = self.service.database
         self._is_provisional = (
             database.is_joining
+            and database.engine.keyring.site is None
             and database.engine.dictionary.access.roles[SUPERUSER].verifier is None
             and not self._authenticator.trusts(self.peer)
         )

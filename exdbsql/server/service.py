@@ -84,7 +84,9 @@ class SqlService(Scheduler):
         self.frame_limit = frame_limit
         self.server_files = server_files
         self.logins: set[Refusable] = set()
-        self.authenticator = Authenticator(auth or AuthPolicy(), lambda: database.engine.dictionary.access)
+        self.authenticator = Authenticator(
+            auth or AuthPolicy(), lambda: database.engine.dictionary.access, keyring=database.engine.keyring
+        )
         self._settings, self._config_file = settings or {}, config_file
         self.is_stopping = False
         self._stop_lock = new_lock()

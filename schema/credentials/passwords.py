@@ -17,6 +17,9 @@ ITERATIONS: Final = 4096
 SALT_BYTES: Final = 16
 _KEYS: Final = r"\$([\w+/]{43}=):([\w+/]{43}=)"
 _VERIFIER: Final = re.compile(rf"SCRAM-SHA-256\$([1-9]\d{{0,8}}):([\w+/=]+){_KEYS}(?:{_KEYS})?", re.ASCII)
+_HEAD: Final = re.compile(rb"SCRAM-SHA-256\$\d")
+_TAIL: Final = re.compile(rb":[\w+/]{43}=")
+_TAIL_BYTES: Final = 300
 
 
 class Verifier(NamedTuple):
@@ -55,6 +58,11 @@ def parse_verifier(text: str) -> Verifier | None:
     except ValueError:
         return None
     return Verifier(salt, int(match[1]), tuple(zip(keys[::2], keys[1::2], strict=True)))
+
+
+def contains_verifier(data: bytes) -> bool:
+    """Whether data has a verifier, or begins with the rest of one that was cut in two."""
+    return bool(_HEAD.search(data) or _TAIL.search(data, 0, _TAIL_BYTES))
 
 
 def redact(sql: str) -> str:

@@ -212,6 +212,10 @@ class Access:
             return None
         return role.verifier
 
+    def site_of_login(self, name: str) -> int | None:
+        """The confined site that lists a role as its login. The role's password is valid only there."""
+        return next((one.node_id for one in self.admissions.values() if name in one.logins), None)
+
     def is_superuser(self, name: str) -> bool:
         """Whether the role exists and is a superuser. Membership does not confer this attribute."""
         return name in self.roles and self.roles[name].superuser

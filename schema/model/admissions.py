@@ -1,6 +1,9 @@
 """The record that makes a node a confined site. It is replicated and stored with the roles."""
 
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
+
+NO_CLUSTER: Final = -1
+"""The cluster ID of an admission in a backup or a start-up schema."""
 
 
 class Admission(NamedTuple):

@@ -2,7 +2,7 @@
 
 import shlex
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 from urllib.parse import quote
 
 import click
@@ -13,12 +13,22 @@ from exdbsql.shell.subcommands.paths import LocalPath
 if TYPE_CHECKING:
     from exdbsql.daemon.initialize import InitPlan
 
+_CONFINED: Final = (
+    "Site n acts as the role site_n, a member of the role sites. Grants and policies decide what it exchanges.\n"
+    "Every site reads all REPLICATED tables. The admin.password in a site's folder opens only that site."
+)
+_TRUSTED: Final = (
+    "Each site is fully trusted: whoever controls one can read and change everything on the hub.\n"
+    "To prevent that, write a new chain with --confined, or convert this one with exdbsql confine."
+)
+
 
 @click.command()
 @click.argument("folder", metavar="DIR", type=LocalPath(file_okay=False))
 @click.option("--hosts", metavar="A,B,C", help="Write a durable cluster with TLS and passwords, one folder per host.")
 @click.option("--nodes", type=int, help="Number of voting nodes on this machine.  [default: 3, or 1 with --sites]")
 @click.option("--sites", metavar="A,B,C", help="Also write sites that can work offline. The other nodes are their hub.")
+@click.option("--confined", is_flag=True, help="Give the sites none of the hub's secrets, and a role each.")
 @click.option("--add-site", metavar="NAME", help="Write one more site for the hub in DIR.")
 @click.option(
     "--schedules",
@@ -36,6 +46,7 @@ def init(
     hosts: str | None,
     nodes: int | None,
     sites: str | None,
+    confined: bool,
     add_site: str | None,
     schedules: Path | None,
     sql_port: int,
@@ -52,11 +63,11 @@ def init(
         nodes = 3 if sites is None else 1
     plan = InitPlan(nodes, sql_port, cluster_port, name, http_port=http_port, is_disk=disk)
     if add_site is not None:
-        or_exit(lambda: _add_site(folder, add_site, schedules))
+        or_exit(lambda: _add_site(folder, add_site, schedules, confined))
     elif hosts is None and sites is None:
         _init_loopback(folder, plan)
     else:
-        or_exit(lambda: _init_deployment(folder, plan, _split(hosts), _split(sites), schedules))
+        or_exit(lambda: _init_deployment(folder, plan, _split(hosts), _split(sites), schedules, confined))
 
 
 def _check_options(context: click.Context) -> None:
@@ -64,10 +75,10 @@ def _check_options(context: click.Context) -> None:
     given = {name for name in context.params if context.get_parameter_source(name) is not default}
     if {"hosts", "nodes"} <= given:
         raise click.UsageError("--hosts and --nodes cannot be combined")
-    if "add_site" in given and (others := given - {"folder", "add_site", "schedules"}):
+    if "add_site" in given and (others := given - {"folder", "add_site", "schedules", "confined"}):
         raise click.UsageError(f"--add-site and --{min(others).replace('_', '-')} cannot be combined")
-    if "schedules" in given and not given & {"sites", "add_site"}:
-        raise click.UsageError("--schedules needs --sites or --add-site")
+    if (for_sites := given & {"schedules", "confined"}) and not given & {"sites", "add_site"}:
+        raise click.UsageError(f"--{min(for_sites)} needs --sites or --add-site")
     if "sites" in given and context.params["sites"].isdigit():
         raise click.UsageError("--sites takes the names of the sites, such as north,south")
 
@@ -92,7 +103,7 @@ def _init_loopback(folder: Path, plan: "InitPlan") -> None:
 
 
 def _init_deployment(
-    folder: Path, plan: "InitPlan", hosts: list[str], sites: list[str], schedules: Path | None
+    folder: Path, plan: "InitPlan", hosts: list[str], sites: list[str], schedules: Path | None, is_confined: bool
 ) -> None:
     from exdbsql.common.address import Address
     from exdbsql.daemon.deployment import sql_addresses, write_deployment
@@ -102,7 +113,9 @@ def _init_deployment(
         plan.check()
         hosts = ["hub"] if plan.nodes == 1 else [f"hub{node_id}" for node_id in range(plan.nodes)]
     ports = plan.sql_port, plan.cluster_port, plan.http_port
-    written = write_deployment(folder, hosts, plan.name, *ports, sites=sites, schedules=schedules, is_local=is_local)
+    written = write_deployment(
+        folder, hosts, plan.name, *ports, sites=sites, schedules=schedules, is_local=is_local, is_confined=is_confined
+    )
     addresses = sql_addresses(folder)
     for node_id, (path, address) in enumerate(addresses.items()):
         click.echo(f"wrote {path}: node {node_id}, SQL at {address}" if sites else f"wrote {path}")
@@ -116,15 +129,21 @@ def _init_deployment(
         click.echo("Create the tables of the schedules on the hub, with CREATE DISTRIBUTED TABLE.")
     if sites:
         click.echo(f"Add a site:    exdbsql init {shlex.quote(str(folder))} --add-site NAME")
+        click.echo(_CONFINED if is_confined else _TRUSTED)
     click.echo(f"The password is in {folder / 'admin.password'}. Keep {folder} private: exdbsql certs needs it.")
 
 
-def _add_site(folder: Path, name: str, schedules: Path | None) -> None:
-    from exdbsql.daemon.deployment import add_host, sql_addresses
+def _add_site(folder: Path, name: str, schedules: Path | None, must_be_confined: bool) -> None:
+    from exdbsql.daemon.deployment import add_host, invalid, open_deployment, sql_addresses
+    from exdbsql.daemon.site_roles import ADMIT_SCRIPT
 
+    is_confined = open_deployment(folder)[0].is_confined
+    if must_be_confined and not is_confined:
+        raise invalid(f"{folder} was written without --confined", "Convert it with exdbsql confine first.")
     path = add_host(folder, name, (), is_site=True, schedules=schedules)
     addresses = sql_addresses(folder)
     click.echo(f"wrote {path}: node {len(addresses) - 1}, SQL at {addresses[path]}")
+    click.echo(f"Admit it:      run {path / ADMIT_SCRIPT} on the hub" if is_confined else _TRUSTED)
     _say_how_to_start([path], addresses[path].is_loopback)
     click.echo("The site joins when it first reaches the hub. The other nodes need no edit and no restart.")
 

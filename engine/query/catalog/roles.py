@@ -1,11 +1,13 @@
 """Builds the catalog relations and columns that show roles and privileges. Only superusers see verifiers."""
 
 from collections.abc import Iterable
-from typing import Final
+from typing import Any, Final
 
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array
 from exdbsql.schema import sqlstate
+from exdbsql.schema.changes.sealing import sealed_elsewhere
+from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.credentials.passwords import parse_verifier
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.lexer.stored_names import bare_name
@@ -88,26 +90,30 @@ def pg_user(source: CatalogSource) -> Rows:
             yield name, role.id, *flags, _HIDDEN, role.valid_until, _config(role)
 
 
-def _verifier(source: CatalogSource, role: Role) -> str | None:
+def _verifier(source: CatalogSource, role: Role, keyring: Keyring) -> str | None:
     """The verifier as PostgreSQL reads it, which is with the keys of PostgreSQL's form of the password only.
 
     Another role can reach these rows through a view. It gets NULL, because a placeholder would restore as a password.
     """
-    found = parse_verifier(role.verifier or "") if source.access.is_superuser(source.role) else None
+    if role.verifier is None or not source.access.is_superuser(source.role):
+        return None
+    found = parse_verifier(keyring.open(role.verifier) or "")
+    if found is None and keyring.site is None:  # a dump must not lose a password silently
+        raise sealed_elsewhere(role.name)
     return None if found is None else str(found._replace(keys=found.keys[-1:]))
 
 
-def pg_authid(source: CatalogSource) -> Rows:
+def pg_authid(source: CatalogSource, transaction: Any) -> Rows:
     """The rows of ``pg_authid``."""
     for name, role in sorted(source.access.roles.items()):
         flags = (attribute in role.attributes for attribute in ATTRIBUTES)
-        yield role.id, name, *flags, -1, _verifier(source, role), role.valid_until
+        yield role.id, name, *flags, -1, _verifier(source, role, transaction.keyring), role.valid_until
 
 
-def pg_shadow(source: CatalogSource) -> Rows:
+def pg_shadow(source: CatalogSource, transaction: Any) -> Rows:
     """The rows of ``pg_shadow``."""
     for name, *values, _, valid_until, config in pg_user(source):
-        yield name, *values, _verifier(source, source.access.roles[name]), valid_until, config
+        yield name, *values, _verifier(source, source.access.roles[name], transaction.keyring), valid_until, config
 
 
 def pg_group(source: CatalogSource) -> Rows:
