@@ -20,7 +20,14 @@ from exdbsql.engine.mvcc.indexing.index_inputs import is_functional
 from exdbsql.engine.query.binder.definitions import is_corrected, selected
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
-from exdbsql.engine.query.binder.value_tests import ValueTest, implication, is_implied, plain_condition, value_test
+from exdbsql.engine.query.binder.value_tests import (
+    ValueTest,
+    implication,
+    is_implied,
+    plain_condition,
+    value_test,
+    with_bare_values,
+)
 from exdbsql.engine.query.functions.catalog_functions import preset_option
 from exdbsql.engine.query.ir.expressions import (
     Call,
@@ -237,6 +244,7 @@ class Matcher:
             return (first, second) if all(map(_is_fixed, walk(second.values))) else None
         if isinstance(mine, InList):
             self._need_items(mine)
+        second = with_bare_values(second)
         return (first, second) if self._are_literals(first, second) else None
 
     def _are_literals(self, *tests: ValueTest) -> bool:

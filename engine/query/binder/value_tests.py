@@ -21,7 +21,7 @@ from exdbsql.engine.query.ir.expressions import (
 )
 from exdbsql.engine.query.ir.plan import used_rels
 from exdbsql.schema.threads.preemption import yielding
-from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, NUMERIC, TEXT, VARCHAR
 
 _FEW_ARMS: Final = 7
 """A longer OR stays whole, because it may become a set lookup."""
@@ -88,6 +88,26 @@ def value_test(condition: Expr) -> ValueTest | None:
         case _:
             return None
     return None if used_rels(found.values) else found
+
+
+def with_bare_values(test: ValueTest) -> ValueTest:
+    """A test without the ARRAY constructor and the exact casts that a printed definition has around its values."""
+    values = tuple(map(_without_exact_casts, test.values))
+    match values:
+        case (Call(name="array", routine=None, args=items),) if test.is_array and not any(
+            one.known_type.is_array for one in items
+        ):
+            return ValueTest(test.side, test.op, tuple(map(_without_exact_casts, items)))
+    return test._replace(values=values)
+
+
+def _without_exact_casts(value: Expr) -> Expr:
+    while isinstance(value, Call) and value.name == "cast" and value.routine is None:
+        old, new = (one.known_type.element or one.known_type for one in (value.args[0], value))
+        if not ({old, new} <= {TEXT, VARCHAR} or (old.is_integer and new in (BIGINT, NUMERIC))):
+            break
+        value = value.args[0]
+    return value
 
 
 def implication(given: ValueTest, wanted: ValueTest) -> Expr:

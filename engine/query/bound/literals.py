@@ -126,8 +126,9 @@ def _names_object(value: str, names: Names) -> bool:
         return _names_object(value.partition("(")[0], names)
     parts = Context().run(split_identifiers, value)  # The truncation of an arbitrary string deserves no notice.
     try:
-        is_type = names.type(parts) in names.dictionary.types
-        return is_type or names.is_relation(names.relation(parts)) or bool(names.routines(parts))
+        if names.is_relation(names.relation(parts)) or names.type(parts) in names.dictionary.types:
+            return True
+        return bool(names.routines(parts)) or names.has_schema(".".join(parts))
     except Error:
         return False
 

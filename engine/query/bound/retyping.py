@@ -20,15 +20,14 @@ from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.nested_types import is_user_defined
-from exdbsql.schema.types.sql_types import TEXT, VARCHAR
+from exdbsql.schema.types.sql_types import BIGINT, TEXT, VARCHAR, SqlType
 from exdbsql.schema.types.type_names import stored_type_sql
 
 
 def retyped_text(stored: StoredText, table: str, before: Dictionary, after: Dictionary) -> str:
     """The new text of a default, a check, a generated column or an index."""
     old, new = before.tables[table], after.tables[table]
-    pairs = ({one.column(name).type.unconstrained for one in (old, new)} for name in referenced_columns(stored.text))
-    if any(len(types) > 1 and types != {TEXT, VARCHAR} for types in pairs):
+    if not all(_keeps_casts(old.column(one).type, new.column(one).type) for one in referenced_columns(stored.text)):
         with suppress(DataError, NotSupportedError, ProgrammingError):
             typed = _with_implicit_casts(stored.text, table, before)
             if "::" in typed and _is_replacement(typed, stored, table, after):
@@ -38,6 +37,12 @@ def retyped_text(stored: StoredText, table: str, before: Dictionary, after: Dict
     former = BoundDefinition(stored if stored.place == "index" else stored._replace(owner=old), before)
     text = _with_typed_strings(former, BoundDefinition(stored, after))
     return stored.text if text == stored.text or BoundDefinition(stored._replace(text=text), after).error else text
+
+
+def _keeps_casts(old: SqlType, new: SqlType) -> bool:
+    """Whether the implicit casts around a column give the same values under its new type."""
+    types = {old.unconstrained, new.unconstrained}
+    return len(types) == 1 or types == {TEXT, VARCHAR} or (old.is_integer and new == BIGINT)
 
 
 def _is_replacement(typed: str, stored: StoredText, table: str, after: Dictionary) -> bool:
