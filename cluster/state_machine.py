@@ -147,6 +147,24 @@ class ExchangeStore(Protocol):
         """Yield the changes that each table's vector does not cover, from one snapshot. None means: ask again later."""
         ...
 
+    def is_confined(self, node_id: int) -> bool:
+        """Whether a node is or was a confined site. `prepare` then judges its rows as its role's."""
+        ...
+
+    def deliver(
+        self,
+        site: int,
+        wanted: Mapping[str, Vector],
+        filters: Mapping[str, str],
+        keys_of: Callable[[str], Iterable[TableShipment] | None],
+    ) -> Generator[TableShipment | None, None, None]:
+        """Like `read_changes`, for a confined site. `keys_of` asks it to `read_keys`, and gives None until they are here."""
+        ...
+
+    def read_keys(self, table: str) -> Generator[TableShipment | None, None, None]:
+        """Like `read_changes`, for all keys and dots of a table, without rows."""
+        ...
+
     def map_on_disk(self, table: str, cost: int) -> ScratchMap | None:
         """Return an empty map on disk, or None if a shipment of `cost` narrow rows for this table stays in memory."""
         ...

@@ -33,8 +33,10 @@ verdicts and failures arrive between their steps. A task that applies a verdict 
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
+from hashlib import blake2b
 
 from exdbsql.cluster.exchange import frames, tasks
+from exdbsql.cluster.exchange.confinement import Confinement
 from exdbsql.cluster.exchange.evict import Evict, check_receivers
 from exdbsql.cluster.exchange.gather import Gather, GatherQuarantined
 from exdbsql.cluster.exchange.host import ExchangeHost
@@ -64,17 +66,17 @@ class ExchangeCoordinator:
 
     def __init__(self, node_id: int, incarnation: int, store: ExchangeStore, host: ExchangeHost) -> None:
         self.node_id = node_id
-        self._name = f"{node_id}-{incarnation:x}"
+        self._incarnation = incarnation
         self._store = store
-        self._host = host
-        self.peers = PeerVectors(store, host)
+        self._host = Confinement(node_id, store, host)
+        self.peers = PeerVectors(store, self._host)
         self.tasks = tasks.Tasks(host.run_tasks)
         self._count = 0
         self._own: dict[str, Operation] = {}
         self._turns = 0
         self._orphans: set[str] = set()  # prepared here, origin lost, no verdict proposed yet; and what is in doubt
         self._in_doubt: set[str] = set()  # own ones, of which nobody knows whether the proposed commit is in the log
-        self._participant = Participant(store, host, self.tasks, self.peers, self._own, self._orphans)
+        self._participant = Participant(store, self._host, self.tasks, self.peers, self._own, self._orphans)
 
     def take_up(self) -> None:
         """Treat the operations prepared by an earlier incarnation as having lost their origin."""
@@ -141,7 +143,8 @@ class ExchangeCoordinator:
             done(ExchangeReport())
             return
         self._count += 1
-        name = f"{self._name}-{self._count}"
+        # A confined site can abort any operation whose name it knows.
+        name = f"{self.node_id}-{blake2b(b'%d %d' % (self._incarnation, self._count), digest_size=12).hexdigest()}"
         operation = kind(
             name, self.node_id, others, vectors, self._store, self._host, self.tasks, done, self._ended, keep, filters
         )
@@ -186,7 +189,7 @@ class ExchangeCoordinator:
     def _others(
         self, nodes: Sequence[int] | None, outcome: str = "nothing was shipped to or from any node"
     ) -> list[int]:
-        connected = self._host.connected()
+        connected: list[int] = self._host.connected()
         if nodes is None:
             return connected
         others = [node for node in dict.fromkeys(nodes) if node != self.node_id]
@@ -214,7 +217,11 @@ class ExchangeCoordinator:
         if len(frame) < 3 or type(frame[1]) is not int:
             raise ProtocolError("an exchange frame is malformed")
         step, name, fields = frame[1], frames.text(frame[2]), frame[3:]
-        if step in _TO_ORIGIN:
+        if self._store.is_confined(sender):
+            if not self._host.admits(sender, step, name, name in self._own and sender in self._own[name].nodes):
+                return
+            self._host.note(sender, frame)
+        if step in frames.TO_ORIGIN:
             if step == frames.VECTORS and fields:
                 self.peers.learn(sender, frames.vectors_from_wire(fields[0]), *fields[2:3])
             self.peers.answered(sender, name)
@@ -246,6 +253,11 @@ class ExchangeCoordinator:
         if self._turns % SWEEP_EVERY == 0:
             self.sweep()
         self._participant.tick()
+        for site, name in self._host.tick():
+            if (operation := self._own.get(name)) is None:
+                self._participant.expire(site, name)
+            else:
+                self._guarded(operation, partial(operation.lost, site))
         for operation in list(self._own.values()):
             operation.silent_for += 1
             if operation.silent_for >= TIMEOUT_CHECKS:
@@ -285,9 +297,6 @@ class ExchangeCoordinator:
     def _guarded(self, operation: Operation, work: Callable[[], None]) -> None:
         with operation.guard():
             work()
-
-
-_TO_ORIGIN = frozenset({frames.VECTORS, frames.PREPARED, frames.FAILED, frames.FINISHED, frames.LOST, frames.PROGRESS})
 
 
 def _listed(nodes: Iterable[int]) -> str:

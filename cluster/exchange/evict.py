@@ -40,6 +40,9 @@ class Evict(Operation):
         self._receipts: dict[int, dict[str, Inventory]] = {}
 
     def start(self) -> None:
+        for node in filter(self._store.is_confined, self.nodes):
+            message = f"node {node} is a confined site, so it cannot confirm an eviction"
+            raise ProgrammingError(message, sqlstate=INVALID_PARAMETER_VALUE, hint="Name only trusted nodes.")
         self._evict = self._store.plan_eviction(self._conditions)
         ids = self._store.distributed_tables()
         self._table_ids = {ids.get(table) for table in self._conditions}

@@ -20,6 +20,8 @@ CANCEL       origin  nothing: the origin will never ask for a commit of this ope
 FINISHED     target  whether the rows were taken
 LOST         anyone  nothing: what the origin and this node told each other may be lost
 PROGRESS     anyone  phase, rows done, total
+ASK_KEYS     source  table: a voter asks a confined site which rows it stores
+KEYS         target  as SHIPMENT, without rows
 ============ ======= ===========================================================================================
 
 A SHIPMENT with changes ends with true, and has them by column: keys, rows, origins (only the first if all are equal)
@@ -67,6 +69,10 @@ FINISHED: Final = 9
 LOST: Final = 10
 PROGRESS: Final = 11
 CONFIRM: Final = 12
+ASK_KEYS: Final = 13
+KEYS: Final = 14
+
+TO_ORIGIN: Final = frozenset({VECTORS, PREPARED, FAILED, FINISHED, LOST, PROGRESS})
 
 _ERRORS: Final = {
     cls.__name__: cls
@@ -88,7 +94,7 @@ def frame(step: int, operation: str, *rest: object) -> Frame:
     return [EXCHANGE, step, operation, *rest]
 
 
-def shipment_frame(operation: str, piece: TableShipment) -> tuple[Frame, int]:
+def shipment_frame(operation: str, piece: TableShipment, step: int = SHIPMENT) -> tuple[Frame, int]:
     """The frame for one piece, and the cost of making it in narrow rows."""
     count = len(piece.changes)
     if count:
@@ -103,7 +109,7 @@ def shipment_frame(operation: str, piece: TableShipment) -> tuple[Frame, int]:
     vector = piece.vector
     if piece.more and Knowledge.of(vector).is_partial:  # it can be large, and the receiver keeps only the last one
         vector = {}
-    made = frame(SHIPMENT, operation, piece.table, vector_to_wire(vector), packed, piece.more, form, *end)
+    made = frame(step, operation, piece.table, vector_to_wire(vector), packed, piece.more, form, *end)
     return made, max(count, len(packed) // BYTES_PER_ROW)
 
 

@@ -31,11 +31,15 @@ class Gather(Operation):
     def _ask_next(self) -> None:
         """Ask the next source for what neither this node nor the earlier sources cover."""
         covered = {table: Knowledge.of(vector) for table, vector in self._vectors.items()}
-        for _, reader in self._shipped:
-            for table, theirs in reader.vectors.items():
+        for source, reader in self._shipped:
+            for table, theirs in reader.vectors.items() if self._ships_all(source) else ():
                 covered[table] |= theirs.passed_on(self._filters.get(table))
         self._reader, self._announced = frames.ShipmentReader(self._store.map_on_disk), 0
         self._send(self._left[0], frames.WANT, frames.vectors_to_wire(covered), *frames.filters_to_wire(self._filters))
+
+    def _ships_all(self, source: int) -> bool:
+        """The vector of a confined site proves nothing, and such a site gets only a part of a voter's rows."""
+        return not any(map(self._store.is_confined, (source, self.node_id)))
 
     def progress(self) -> Progress:
         if self._left:
@@ -48,6 +52,8 @@ class Gather(Operation):
             raise ProtocolError(f"unexpected exchange step {step}")
         if step == frames.SHIPMENT:
             self._reader.take(fields)
+            if fields[0] not in self._vectors:
+                raise ProtocolError("a node shipped a table that was not asked for")
         elif step == frames.PROGRESS:
             self._announced = frames.progress_from_wire(fields).total
         elif step == frames.FAILED and fields:
@@ -58,8 +64,6 @@ class Gather(Operation):
             raise ProtocolError(f"unexpected exchange step {step}")
 
     def _take(self, source: int) -> None:
-        if not self._reader.vectors.keys() <= self._vectors.keys():
-            raise ProtocolError("a node shipped a table that was not asked for")
         self._shipped.append((source, self._reader))
         self._left.pop(0)
         if self._left:
@@ -84,8 +88,8 @@ class Gather(Operation):
     def _later_changes(self) -> Steps[dict[tuple[int, str], ScratchMap]]:
         """By place of the source and table, the keys of each shipment that may supersede rows of an earlier one."""
         found: dict[tuple[int, str], ScratchMap] = {}
-        for place, (_, reader) in enumerate(self._shipped[1:], 1):
-            for table, vector in reader.vectors.items():
+        for place, (source, reader) in enumerate(self._shipped[1:], 1):
+            for table, vector in reader.vectors.items() if self._ships_all(source) else ():
                 new = vector.held - Knowledge.of(self._vectors[table]).under(self._filters.get(table))
                 bounds = (earlier.vectors.get(table, Knowledge()).bound for _, earlier in self._shipped[:place])
                 if any(new & DotSet.up_to(bound) for bound in bounds):

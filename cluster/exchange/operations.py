@@ -1,7 +1,7 @@
 """What the origins of a scatter, gather, eviction and sweep share. coordinator.py describes the protocol."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from typing import Any, Protocol
 
@@ -19,11 +19,15 @@ Done = Callable[[ExchangeReport | Exception], None]
 
 
 class OperationHost(Protocol):
-    """The node services that an operation uses; see ``host.ExchangeHost``."""
+    """The node services that an operation uses; see ``host.ExchangeHost`` and ``confinement.Confinement``."""
 
     def send_bulk(self, node_id: int, frame: Frame) -> bool: ...
 
     def is_congested(self, node_id: int, operation: str) -> bool: ...
+
+    def read_changes(
+        self, node_id: int, name: str, wanted: Mapping[str, Vector], filters: Mapping[str, str]
+    ) -> Generator[TableShipment | None, None, None]: ...
 
     def connected(self) -> list[int]: ...
 

@@ -1,18 +1,18 @@
 """A node's part in the operations that other nodes have begun. coordinator.py describes the protocol."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Generator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
 from exdbsql.cluster.exchange import frames, tasks
+from exdbsql.cluster.exchange.confinement import FREE_TICKS, MAX_OPERATIONS, Confinement, without_values
 from exdbsql.cluster.exchange.evict import Evict
-from exdbsql.cluster.exchange.host import ExchangeHost
 from exdbsql.cluster.exchange.operations import Operation, count_unknown, prepare_complete
 from exdbsql.cluster.exchange.peer_vectors import SURVEY, PeerVectors
 from exdbsql.cluster.exchange.replies import Replies
 from exdbsql.cluster.state_machine import ExchangeStore, Vector
-from exdbsql.schema.distribution.shipment import Phase, Progress
+from exdbsql.schema.distribution.shipment import Phase, Progress, TableShipment
 from exdbsql.schema.errors import (
     ClusterError,
     Error,
@@ -25,8 +25,13 @@ from exdbsql.schema.threads.steps import BLOCKED, Steps
 TIMEOUT_CHECKS = 600
 """After this many ticks, a node asks for the verdict of a prepared operation, and ends a silent one of its own."""
 
+_SPENT_CHECKS = 5
+"""Takes its place for a confined site that has used up its budget."""
+
 MANY = 1000
 """The most shipments that may be arriving at once."""
+
+_OPENING = (frames.ASK_VECTORS, frames.CONFIRM, frames.WANT)
 
 
 @dataclass(slots=True)
@@ -54,7 +59,7 @@ class Participant:
     def __init__(
         self,
         store: ExchangeStore,
-        host: ExchangeHost,
+        host: Confinement,
         running: tasks.Tasks,
         peers: PeerVectors,
         own: Mapping[str, Operation],
@@ -87,12 +92,37 @@ class Participant:
         handler = self._HANDLERS.get(step)
         if handler is None:
             raise ProtocolError(f"unknown step {step} of an exchange")
+        if self._store.is_confined(sender) and step in _OPENING and not self._may_open(sender, name):
+            return
         try:
             handler(self, sender, name, fields)
         except Error:
             raise
         except Exception as error:  # rows that no table can have, and the like
             raise ProtocolError(f"invalid exchange frame: {error!r:.200}") from error
+
+    def _may_open(self, site: int, name: str) -> bool:
+        """Keep a confined site from reusing a running operation's name, and from displacing the operations of others."""
+        if name in self._serving or (site, name) in self._told or self._store.progress(name) is not None:
+            raise ProtocolError("an exchange was begun twice")
+        idle = [key for key in self._told if key[0] == site and key not in self._incoming]
+        for key in idle[:-MAX_OPERATIONS]:
+            del self._told[key]
+        origins = (
+            *self._serving.values(),
+            *(one.origin for one in self._prepared.values()),
+            *(key[0] for key in self._incoming),
+        )
+        if not (has_room := origins.count(site) < MAX_OPERATIONS):
+            self._tell_failure(site, name, ClusterError(f"node {site} runs too many exchanges at once", retryable=True))
+        return has_room
+
+    def expire(self, site: int, name: str) -> None:
+        """End an operation whose transfer to or from a confined site is too slow."""
+        if self._store.progress(name) is None:
+            if name in self._serving or (site, name) in self._incoming:
+                self._tell_failure(site, name, ClusterError("the rows were transferred too slowly", retryable=True))
+            self._cancelled(site, name, ())
 
     def origin_lost(self, node_id: int) -> None:
         """Abort a node's unprepared operations. Its prepared ones become orphans."""
@@ -113,9 +143,14 @@ class Participant:
             self._say_prepared(name, prepared)
             if name not in self._tasks:
                 prepared.age += 1
-                if prepared.age % TIMEOUT_CHECKS == 0:
+                is_spent = prepared.age > FREE_TICKS and self._charge(prepared, 1)
+                if prepared.age % (_SPENT_CHECKS if is_spent else TIMEOUT_CHECKS) == 0:
                     self._orphans.add(name)
         self._report_progress()
+
+    def _charge(self, prepared: Prepared, ticks: int) -> bool:
+        """Return whether the origin is a confined site that has used up its budget."""
+        return self._store.is_confined(prepared.origin) and self._host.spend(prepared.origin, ticks)
 
     def _report_progress(self) -> None:
         """The reports also keep the origin from timing out."""
@@ -130,6 +165,7 @@ class Participant:
         """Apply or discard an operation, if it is prepared here."""
         prepared = self._prepared.pop(name, None)
         if prepared is not None:
+            self._charge(prepared, 0 if commit else FREE_TICKS)
             self._tasks.cancel(name)
             self._serving.pop(name, None)
             self._tasks.start(self._apply(name, prepared.origin, commit))
@@ -154,6 +190,8 @@ class Participant:
     def _abort(self, name: str) -> None:
         """Drop another node's operation that cannot commit."""
         self._tasks.cancel(name)
+        if name in self._prepared:
+            self._charge(self._prepared[name], FREE_TICKS)
         for operations in (self._serving, self._watchers, self._prepared):
             operations.pop(name, None)
         self._orphans.discard(name)
@@ -226,18 +264,40 @@ class Participant:
     def _stream(self, origin: int, name: str, wanted: Mapping[str, Vector], filters: Mapping[str, str]) -> Steps[None]:
         if (total := count_unknown(self._store, wanted, filters)) > tasks.TURN_ROWS:
             self._answers.send(origin, name, frames.progress_frame(name, Progress(Phase.TRANSFERRING, 0, total)))
-        with closing(self._store.read_changes(wanted, filters)) as pieces:
+        pieces = self._host.read_changes(origin, name, wanted, filters)
+        if (yield from self._send_pieces(origin, name, pieces, frames.SHIPMENT)):
+            self._answers.send(origin, name, frames.frame(frames.SHIPPED, name))
+
+    def _send_pieces(
+        self, node: int, name: str, pieces: Generator[TableShipment | None, None, None], step: int
+    ) -> Steps[bool]:
+        """Return False if the connection is lost."""
+        with closing(pieces):
             for piece in pieces:
                 if piece is None:
                     yield BLOCKED
                     continue
-                frame, cost = frames.shipment_frame(name, piece)
-                if not self._answers.send(origin, name, frame):
-                    return
-                yield cost
-                while piece.more and self._host.is_congested(origin, name):
+                frame, cost = frames.shipment_frame(name, piece, step)
+                if not self._answers.send(node, name, frame):
+                    return False
+                yield tasks.TURN_ROWS if piece.more and piece.row_filter else cost  # Excluded rows were read too.
+                while piece.more and self._host.is_congested(node, name):
                     yield BLOCKED
-        self._answers.send(origin, name, frames.frame(frames.SHIPPED, name))
+        return True
+
+    def _list_keys(self, sender: int, name: str, fields: Sequence[Any]) -> None:
+        def steps() -> Steps[None]:
+            for cost in self._send_pieces(sender, name, self._store.read_keys(frames.text(fields[0])), frames.KEYS):
+                if cost != BLOCKED and name in self._own:
+                    self._own[name].silent_for = 0
+                yield cost
+
+        self._tasks.start(steps(), name)
+
+    def _take_keys(self, sender: int, name: str, fields: Sequence[Any]) -> None:
+        if name in self._own:
+            self._own[name].silent_for = 0
+        self._host.take_keys(sender, name, fields)
 
     def _take_shipment(self, sender: int, name: str, fields: Sequence[Any]) -> None:
         operation = self._own.get(name)
@@ -249,6 +309,8 @@ class Participant:
             # Else this is the rest of what was lost, or for a gather of this node that has ended: neither may be taken for a scatter.
             if len(self._incoming) >= MANY and (sender, name) not in self._incoming:
                 raise ProtocolError("too many exchanges at once")
+            if frames.text(fields[0]) not in self._told[sender, name]:
+                raise ProtocolError("a node shipped a table that it had not announced")
             try:
                 self._incoming.setdefault((sender, name), frames.ShipmentReader(self._store.map_on_disk)).take(fields)
             except ProtocolError:
@@ -277,6 +339,7 @@ class Participant:
     ) -> Steps[None]:
         keep = frames.keep_from_wire(fields)
         try:
+            self._host.check_budget(origin)
             (taken,) = yield from prepare_complete(self._store, name, told, [(origin, reader.shipments())], keep)
         finally:
             self._tasks.start(reader.discard())
@@ -307,6 +370,8 @@ class Participant:
         waits_for = isinstance(error, ProgrammingError) and self._host.waits_for()
         if waits_for:  # it lacks what the others have defined meanwhile
             error = ClusterError(f"the node is not ready: it waits for {waits_for}", retryable=True)
+        elif self._store.is_confined(sender):
+            error = without_values(error)
         self._answers.send(sender, name, frames.frame(frames.FAILED, name, frames.error_to_wire(error)))
 
     _HANDLERS: ClassVar = {
@@ -316,4 +381,6 @@ class Participant:
         frames.SHIPMENT: _take_shipment,
         frames.SHIPPED: _prepare,
         frames.CANCEL: _cancelled,
+        frames.ASK_KEYS: _list_keys,
+        frames.KEYS: _take_keys,
     }

@@ -7,7 +7,7 @@ from typing import Any
 from exdbsql.cluster.exchange import frames, tasks
 from exdbsql.cluster.exchange.operations import Operation, count_unknown
 from exdbsql.cluster.state_machine import Vector
-from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.knowledge import Knowledge, is_site_filter
 from exdbsql.schema.distribution.shipment import Phase, Progress, TableShipment
 from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, ProtocolError
 from exdbsql.schema.threads.steps import BLOCKED, Steps
@@ -66,7 +66,10 @@ class Scatter(Operation):
         """Begin to send. A large shipment waits for all vectors, so that targets which lack the same can share it."""
         own = self._store.vectors(list(self._vectors))
         self._waiting[target] = {table: known.get(table, {}) for table in own}
-        if self._asked and count_unknown(self._store, self._waiting[target], self._filters) > tasks.TURN_ROWS:
+        if self._store.is_confined(target):
+            self._streams += 1
+            self._run(self._stream([target], self._waiting.pop(target)))
+        elif self._asked and count_unknown(self._store, self._waiting[target], self._filters) > tasks.TURN_ROWS:
             return
         lacks = {
             node: vectors if self._filters else {table: _common(vectors[table], own[table]) for table in own}
@@ -83,7 +86,7 @@ class Scatter(Operation):
     def _stream(self, group: list[int], known: Mapping[str, Vector]) -> Steps[None]:
         sent, total = 0, count_unknown(self._store, known, self._filters)
         begun = None  # the table of the last frame, which needs its last piece
-        with closing(self._store.read_changes(known, self._filters)) as pieces:
+        with closing(self._host.read_changes(group[0], self.name, known, self._filters)) as pieces:
             for piece in pieces:
                 if piece is None:
                     yield BLOCKED
@@ -99,6 +102,8 @@ class Scatter(Operation):
                     yield cost
                     while piece.more and any(self._host.is_congested(target, self.name) for target in group):
                         yield BLOCKED
+                elif piece.more:  # A filter has excluded all its rows.
+                    yield tasks.TURN_ROWS
         for target in group:
             if target in self._targets:
                 self._unprepared.add(target)
@@ -191,5 +196,7 @@ def _adds_knowledge(piece: TableShipment, known: Vector) -> bool:
     own, theirs = Knowledge.of(piece.vector), Knowledge.of(known)
     if not theirs.is_partial and own.bound.items() <= theirs.bound.items():
         return False
+    if is_site_filter(piece.row_filter) and not own.bookmarks.items() <= theirs.bookmarks.items():
+        return True
     has_missed = any(counter > theirs.bound.get(origin, 0) for origin, counter in own.evicted.items())
     return has_missed or not own.held <= theirs.under(piece.row_filter)

@@ -57,6 +57,11 @@ def bind_statement(tree: syntax.Statement, context: StatementContext, statistics
     return _noting_large_objects(bound)
 
 
+def planned_query(plan: Plan, context: StatementContext, statistics: DatabaseStatistics) -> Plan:
+    """Optimise a query that was bound without a statement."""
+    return optimise(_flattened(collate_statement(context, plan), context, statistics), statistics)
+
+
 def _noting_large_objects(bound: BoundStatement) -> BoundStatement:
     return replace(bound, uses_large_objects=True) if uses_large_objects(evaluated_parts(bound)) else bound
 

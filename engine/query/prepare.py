@@ -22,7 +22,6 @@ from exdbsql.engine.mvcc.tables.catalog import Catalog, Definitions, definitions
 from exdbsql.engine.mvcc.tables.definition_compiler import register_compiler
 from exdbsql.engine.query.bound.service import BINDER
 from exdbsql.engine.query.compilation import Given, Source, compile_source
-from exdbsql.engine.query.definitions.compiler import COMPILER
 from exdbsql.engine.query.explain.statement import explaining
 from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.ir.per_dictionary import PerDictionary
@@ -36,6 +35,7 @@ from exdbsql.engine.query.semantics.parameter_types import ParameterTypes
 from exdbsql.engine.query.semantics.plan_dependencies import NameStates, PlanDependencies
 from exdbsql.engine.query.semantics.plan_shapes import CACHED_SHAPES, LastingShapes, Shape, ShapeKey, make_room
 from exdbsql.engine.query.semantics.variables import VariableUses
+from exdbsql.engine.query.storage_compiler import COMPILER
 from exdbsql.engine.query.templates import Template
 from exdbsql.engine.txn.routine_host import Variable, Variables
 from exdbsql.schema.bound.binder import register_binder

@@ -20,7 +20,7 @@ Clearances are kept in memory, so the members need not be online together. A mem
 of the delete from a complete shipment (shipments.py).
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import field
 from functools import reduce
 from operator import and_, or_
@@ -64,6 +64,7 @@ class _Member:
         lacking: this node's gaps in which the member stored nothing then.
         watched: this node's dots at an earlier sweep, for rule 3. Present ones would always include a recent row.
         deferred: cleared dots that become `confirmed` when this node has received `awaited`.
+        is_confined: its answers clear nothing for trusted members.
     """
 
     knowledge: Knowledge = field(default_factory=Knowledge)
@@ -77,6 +78,7 @@ class _Member:
     confirmed: DotSet = field(default_factory=DotSet)
     filter_grace: _Grace = field(default_factory=_Grace)
     eviction_grace: _Grace = field(default_factory=_Grace)
+    is_confined: bool = False
 
     def outlived(self, inventory: Inventory, own: DotSet, expired: DotSet) -> DotSet:
         """Return the dots that rule 3 clears. The grace period of `expired` is over."""
@@ -103,7 +105,13 @@ class Clearances:
         self._own_filter_grace = _Grace()
 
     def learn(
-        self, answers: Mapping[int, Inventory | None], asked_at: Mapping[int, int], own: Knowledge, *, deletes_win: bool
+        self,
+        answers: Mapping[int, Inventory | None],
+        asked_at: Mapping[int, int],
+        own: Knowledge,
+        *,
+        deletes_win: bool,
+        confined: Container[int] = (),
     ) -> Steps[None]:
         """Apply the rules to the answers of all other members. They concern only the dots that `asked_at` covers."""
         self._members = {node: self._members.get(node) or _Member() for node in answers}
@@ -111,7 +119,7 @@ class Clearances:
         for node, inventory in answers.items():
             if inventory is not None:
                 member, theirs = self._members[node], inventory.knowledge
-                member.knowledge = theirs
+                member.knowledge, member.is_confined = theirs, node in confined
                 member.lacking = own.gaps - (theirs.offered - DotSet.up_to(inventory.absent))
         lost = reduce(and_, (member.lacking for member in self._members.values()), own.gaps)
         received_here = _received(own) | self._own_filter_grace.expired_among(own.offered) | lost
@@ -139,7 +147,8 @@ class Clearances:
     def _unrelated_to(self, member: _Member, asked_at: Mapping[int, int]) -> DotSet:
         """Apply rule 2. Any node's bound that covers a delete also covers all that the deleting node had heard of."""
         found: dict[int, int] = {}
-        for bound in (asked_at, *(other.knowledge.bound for other in self._members.values())):
+        others = (other for other in self._members.values() if member.is_confined or not other.is_confined)
+        for bound in (asked_at, *(other.knowledge.bound for other in others)):
             if bound.keys().isdisjoint(member.knowledge.bound.keys()):
                 found = merged(found, bound)
         return DotSet.up_to(found)

@@ -8,7 +8,7 @@ outcome (R11, atomic exchange). All three run in steps, and release the commit l
 """
 
 from collections.abc import Callable, Collection, Generator, Iterable, Mapping, Sequence
-from contextlib import closing, nullcontext, suppress
+from contextlib import ExitStack, closing, nullcontext, suppress
 from functools import partial
 from itertools import groupby
 from operator import attrgetter
@@ -32,11 +32,15 @@ from exdbsql.engine.replication.installation import Installation, overflowing_ta
 from exdbsql.engine.replication.missed_changes import report_missed, report_replaced
 from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange
 from exdbsql.engine.replication.rejections import Rejections, report_quarantined
-from exdbsql.engine.replication.row_merge import RowMerge, altered_table
+from exdbsql.engine.replication.row_merge import RowMerge
+from exdbsql.engine.replication.sites.deliveries import Delivery
+from exdbsql.engine.replication.sites.rights import SiteRights
+from exdbsql.engine.replication.sites.submissions import Submission
 from exdbsql.engine.txn.commits import release
-from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.knowledge import Knowledge, site_filter
 from exdbsql.schema.distribution.shipment import Condition, Inventory, Phase, Progress, RowFilter, TableShipment
 from exdbsql.schema.errors import IntegrityError, OperationalError, ProgrammingError
+from exdbsql.schema.model.admissions import Admission
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, UNIQUE_VIOLATION, WRONG_OBJECT_TYPE
 from exdbsql.schema.threads.steps import BLOCKED, BYTES_PER_ROW, Steps, run_steps
 
@@ -45,6 +49,8 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 Shipped = Sequence[tuple[int, Iterable[TableShipment]]]
+Pieces = Generator[TableShipment | None, None, None]
+KeysOf = Callable[[str], Iterable[TableShipment] | None]
 
 _WHAT_HELPS: Final = {
     FOREIGN_KEY_VIOLATION: "Name all tables that refer to each other in one operation. If you did, one node deleted a row that another node references:"
@@ -69,6 +75,7 @@ class Exchange:
         self.pause: Callable[[], None] = lambda: None
         self.compile_filter: Callable[[StoredTable, str], RowFilter] = FilterCache(database).compile
         self.lock_free_rows: LockFreeRows = lambda space, keys: nullcontext(keys)
+        self.site_rights = SiteRights(database)
         self._database = database
         self._pending: dict[str, PreparedExchange] = {}
         self.log = ExchangeLog(database, self._pending, self._drop)
@@ -99,9 +106,7 @@ class Exchange:
         with self._database.commit_lock:
             return {name: self._dots(name)[1].knowledge for name in tables}
 
-    def read_changes(
-        self, wanted: Mapping[str, Mapping[int, int]], filters: Mapping[str, str] | None = None
-    ) -> Generator[TableShipment | None, None, None]:
+    def read_changes(self, wanted: Mapping[str, Mapping[int, int]], filters: Mapping[str, str] | None = None) -> Pieces:
         """Yield the changes that each table's vector does not cover, from one snapshot. None means: ask again later.
 
         Raises:
@@ -126,6 +131,48 @@ class Exchange:
         store, dots = self._dots(table)
         row_filter = None if text is None else self.compile_filter(store, text)
         return shipments.select(self._database, store, dots, Knowledge.of(vector), text, row_filter)
+
+    def is_confined(self, node_id: int) -> bool:
+        """Whether a node is or was a confined site."""
+        return self.site_rights.admission(node_id) is not None
+
+    def deliver(
+        self, site_id: int, wanted: Mapping[str, Mapping[int, int]], filters: Mapping[str, str], keys_of: KeysOf
+    ) -> Pieces:
+        """Like `read_changes`, for a confined site. See ``ExchangeStore.deliver``."""
+        listed: dict[str, Iterable[TableShipment] | None] = {}
+        with ExitStack() as stack:
+            while True:
+                with self._database.commit_lock:
+                    if None not in listed.values() and not self._cost_of_waiting():
+                        site = self._database.dictionary.access.admissions[site_id]
+                        made = {
+                            name: self._delivery(site, name, known, filters.get(name)) for name, known in wanted.items()
+                        }
+                        listed = {name: None for name, one in made.items() if one.needs_keys} | listed
+                        if None not in listed.values():
+                            view = stack.enter_context(self.site_rights.view(site))
+                            break
+                listed = {name: keys or keys_of(name) for name, keys in listed.items()}
+                if not listed or None in listed.values() or self.is_installing:
+                    yield None
+            for name, delivery in made.items():
+                yield from delivery.read(view, listed.get(name) or ())
+
+    def _delivery(self, site: Admission, table: str, vector: Mapping[int, int], text: str | None) -> Delivery:
+        (store, dots), text = self._dots(table), site_filter(text)
+        right, row_filter = self.site_rights.of(site, store, "SELECT"), self.compile_filter(store, text)
+        return Delivery(self._database, store, dots, site.node_id, right, Knowledge.of(vector), text, row_filter)
+
+    def read_keys(self, table: str) -> Pieces:
+        """Yield the keys and dots of a table. For one that is gone, the piece has a form that fails the exchange."""
+        while True:
+            with self._database.commit_lock:
+                if not self._cost_of_waiting():
+                    pieces = shipments.keys_of(self._database, table)
+                    break
+            yield None
+        yield from pieces
 
     def map_on_disk(self, table: str, cost: int) -> SpilledMap | None:
         """Return an empty map on disk, or None if a shipment of `cost` narrow rows for this table stays in memory."""
@@ -215,7 +262,7 @@ class Exchange:
             shipped = [(source, quarantine.Recording(pieces, pending)) for source, pieces in shipped]
         try:
             while True:
-                taken = yield from self._locked(self._validate(pending, shipped, keep), partial(_check_tables, pending))
+                taken = yield from self._validate(pending, shipped, keep)
                 if not pending.rejections:
                     break
                 yield from self._abort(operation, pending)
@@ -232,17 +279,50 @@ class Exchange:
 
     def _validate(self, pending: PreparedExchange, shipped: Shipped, keep: str | None) -> Steps[list[dict[str, int]]]:
         conflicts = Conflicts(node_of(self._database.origin))
+        check, submissions = partial(_check_tables, pending), list[Submission]()
+        taken = yield from self._locked(self._merge(pending, shipped, keep, conflicts, submissions), check)
+        for submission in submissions:
+            if not pending.rejections.has_new_refusals:  # Otherwise the next attempt knows what depends on them.
+                yield from submission.check_postponed()
+        if not pending.rejections.has_new_refusals:
+            yield from self._locked(self._check(pending, conflicts), check)
+        return taken
+
+    def _merge(
+        self,
+        pending: PreparedExchange,
+        shipped: Shipped,
+        keep: str | None,
+        conflicts: Conflicts,
+        submissions: list[Submission],
+    ) -> Steps[list[dict[str, int]]]:
         taken: list[dict[str, int]] = []
         for source, tables in shipped:
             counts: dict[str, int] = {}
             for table, shipment in groupby(tables, attrgetter("table")):
                 store, dots = self._dots(table)
                 pending.watch([store])
+                submission = None
+                if keep != DISCARD and (site := self.site_rights.admission(source)):
+                    submissions.append(
+                        submission := Submission(self._database, self.site_rights, site, pending, store, dots)
+                    )
                 merge = RowMerge(
-                    self._database, self, pending, pending.incoming_for(store), dots, source, keep, conflicts
+                    self._database,
+                    self,
+                    pending,
+                    pending.incoming_for(store),
+                    dots,
+                    source,
+                    keep,
+                    conflicts,
+                    submission,
                 )
                 counts[table] = yield from merge.run(shipment, shipments.form_of(store, self._database.dictionary))
             taken.append(counts)
+        return taken
+
+    def _check(self, pending: PreparedExchange, conflicts: Conflicts) -> Steps[None]:
         if conflicts.count:
             raise conflicts.to_error()
         if conflicts.reserved is not None:
@@ -252,7 +332,6 @@ class Exchange:
         yield from check_constraints(pending, self._database.links)
         yield from quarantine.reject_dependents(pending, self._database.links)
         self._review_indexes(pending)
-        return taken
 
     def incoming_to(self, store: StoredTable) -> list[Incoming]:
         """The pending changes of all operations to a table. The caller holds the commit lock."""
@@ -513,4 +592,4 @@ def _check_tables(pending: PreparedExchange) -> None:
     """Raise ConflictError if DDL has invalidated the earlier steps of a validation."""
     for store, indexes in pending.watched.items():
         if store.dropped or store.checked_indexes != indexes:
-            raise altered_table(store.name, pending.source)
+            raise shipments.altered_table(store.name, pending.source)

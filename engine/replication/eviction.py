@@ -28,9 +28,8 @@ from exdbsql.engine.mvcc.dots.version_vectors import Dots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.pieces import cost_of, pieces, read_slices
-from exdbsql.engine.replication.row_merge import altered_table
 from exdbsql.engine.replication.rows_in_use import Children, without_pending_use
-from exdbsql.engine.replication.shipments import form_of
+from exdbsql.engine.replication.shipments import altered_table, form_of
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.reads import NEWEST_READS, Reads

@@ -21,8 +21,9 @@ from exdbsql.engine.replication.resolution import column_names
 from exdbsql.engine.replication.rows_in_use import KeyLists
 from exdbsql.engine.replication.shipments import form_of
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference
-from exdbsql.schema.distribution.dot_set import DotSet
-from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.dot_set import NO_DOTS, DotSet
+from exdbsql.schema.distribution.hybrid_clock import latest_plausible
+from exdbsql.schema.distribution.knowledge import Knowledge, is_site_filter
 from exdbsql.schema.distribution.shipment import EXCLUDED, Change, Condition, ScratchMap, TableShipment
 from exdbsql.schema.errors import Error
 from exdbsql.schema.threads.steps import Steps
@@ -53,19 +54,24 @@ class Recording:
 class Withholding:
     """Takes the changes of rejected keys out of one source's shipment of one table."""
 
-    def __init__(self, database: "EngineState", pending: PreparedExchange, incoming: Incoming, dots: Dots) -> None:
+    def __init__(
+        self, database: "EngineState", pending: PreparedExchange, incoming: Incoming, dots: Dots, source: int
+    ) -> None:
         self._database, self._incoming, self._dots = database, incoming, dots
-        self._rejected = pending.rejections.earlier.get(incoming.store, {})
+        store, rejections = incoming.store, pending.rejections
+        self._rejected = {**rejections.earlier.get(store, {}), **rejections.refused.get((source, store), {})}
         self._differences = incoming.conflicts.quarantine.by_dot
         self._waiting: dict[Key, list[QuarantinedChange]] = defaultdict(list)
         for one in dots.conflicts.quarantine:
-            self._waiting[one.key].append(one)
+            if one.sender == source or source not in database.dictionary.access.admissions:
+                self._waiting[one.key].append(one)
 
     def remaining(self, changes: Sequence[Change], theirs: Causality, row_filter: str | None) -> Sequence[Change]:
         """Return the changes to merge."""
         if not (self._rejected or self._waiting):
             return changes
-        received = self._dots.knowledge.under(row_filter)
+        # A confined site can get a row again that the policies had hidden.
+        received = NO_DOTS if is_site_filter(row_filter) else self._dots.knowledge.under(row_filter)
         for change in changes:
             key, row, dot = change[0], change[1] or None, change[2:]
             for one in self._waiting.get(key, ()):
@@ -135,6 +141,9 @@ def leave_gaps(incoming: Incoming, rejections: Rejections) -> None:
         return
     withheld = DotSet.of(one.dot for one in entries)
     incoming.gained, incoming.quarantined = incoming.gained.without(withheld), len(entries)
+    for text in {one.row_filter for one in entries}:
+        if text is not None and is_site_filter(text):
+            incoming.gained |= Knowledge(due={text: withheld})
     incoming.repeated = {text: repeated - withheld for text, repeated in incoming.repeated.items()}
     senders, rows, sizes = {one.sender for one in entries}, Counter[int](), Counter[int]()
     for one in dots.conflicts.quarantine.after(differences, incoming.final_knowledge()):
@@ -178,6 +187,8 @@ class Selection:
             is_merged = one.layout == layout
             if is_merged and discards:  # The absence of a row from a partial replica must not delete it elsewhere.
                 is_merged = one.action != "exclude" and bool(dots.get(one.key) or (is_whole and not one.row_filter))
+                if one.sender in database.dictionary.access.admissions:  # Its time must not move this node's clock.
+                    is_merged &= one.dot[1] <= latest_plausible(database.clock_us(), dots.highest)
             (self.merged if is_merged else self.others).append(one)
 
     def shipments(self) -> Iterator[tuple[int, list[TableShipment]]]:
@@ -188,6 +199,7 @@ class Selection:
             groups[one.sender, one.row_filter, repeats[one.key]].append(one)
             repeats[one.key] += 1
         for (sender, row_filter, _), entries in groups.items():
+            entries.sort(key=lambda one: one.dot[:2])
             replaced = [one.replaces for one in entries if one.replaces and one.replaces == self._dots.get(one.key)]
             seen = DotSet.of([*replaced, *(one.dot for one in entries)])
             knowledge = Knowledge(seen.bound, DotSet.up_to(seen.bound) - seen, due=self._dots.knowledge.due)

@@ -30,6 +30,8 @@ class Rejections:
         found: the keys that it has rejected.
         rivals: keys with the unique value of another incoming row. They count only if no other key is rejected, because
             that row may be among those.
+        refused: by confined sender and table, the keys that it may not change. Other senders' changes of them stay.
+        has_new_refusals: whether this attempt has added to those.
     """
 
     sources: int = 0
@@ -37,9 +39,22 @@ class Rejections:
     earlier: Mapping[StoredTable, Mapping[Key, Error]] = field(default_factory=dict)
     found: dict[StoredTable, dict[Key, Error]] = field(default_factory=dict)
     rivals: dict[StoredTable, dict[Key, Error]] = field(default_factory=dict)
+    refused: dict[tuple[int, StoredTable], dict[Key, Error]] = field(default_factory=dict)
+    has_new_refusals: bool = False
 
     def __bool__(self) -> bool:
-        return bool(self.found or self.rivals)
+        return bool(self.found or self.rivals or self.has_new_refusals)
+
+    def refuse(self, source: int, store: StoredTable, errors: Mapping[Key, Error], *, depends: bool = False) -> None:
+        """Like `add`, for the changes of one sender."""
+        if not errors:
+            return
+        if not (self.sources and (depends or self.in_any_table or store.definition.on_error == "quarantine")):
+            raise next(iter(errors.values()))
+        self.refused.setdefault((source, store), {}).update(errors)
+        self.has_new_refusals = True
+        if len(self.refused[source, store]) > MAX_ROWS:
+            raise self.overflow_of(store)
 
     def add(self, store: StoredTable, key: Key, error: Error, *, depends: bool = False, is_rival: bool = False) -> None:
         """Reject the change of a key, or raise its error. One that `depends` on a rejected change needs no parameter.
@@ -57,11 +72,15 @@ class Rejections:
     def for_next_attempt(self) -> "Rejections":
         """Return the rejections that omit the keys found so far."""
         united = {store: {**self.earlier.get(store, {}), **new} for store, new in (self.found or self.rivals).items()}
-        return Rejections(self.sources, True, {**self.earlier, **united})
+        return Rejections(self.sources, True, {**self.earlier, **united}, refused=self.refused)
 
     def overflow_of(self, store: StoredTable) -> OperationalError:
         """Return the error of an exchange that would exceed a limit."""
-        first = next(error for some in (self.earlier or self.found or self.rivals).values() for error in some.values())
+        first = next(
+            error
+            for some in (self.refused or self.earlier or self.found or self.rivals).values()
+            for error in some.values()
+        )
         return OperationalError(
             f"the quarantine of table {store.name} cannot hold more than {MAX_ROWS} rows or {MAX_BYTES >> 20} MB of one node",
             sqlstate=PROGRAM_LIMIT_EXCEEDED,

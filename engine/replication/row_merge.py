@@ -18,6 +18,8 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
    branch (mvcc/dots/version_vectors.py), so rule 7 applies to it.
 9. To discard a quarantined change, T's version wins against it with a new dot, as under ON CONFLICT KEEP TARGET.
 10. Versions of a row with counter columns are combined (counter_merge.py).
+11. A confined site's changes pass sites/submissions.py first, and lose against a row that its role may not change.
+    The site itself leaves conflicts between other nodes to the hub, and gives the hub's winner no new dot.
 
 Other commits run between the pieces. A decision to take a row stays valid because its key is reserved in the same step.
 A decision to skip one stays valid because T's knowledge only grows.
@@ -28,10 +30,11 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, Protocol
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.dots.conflict_log import DISCARD, EVICTED, MERGE, REINSERT
+from exdbsql.engine.mvcc.dots.conflict_log import DISCARD, EVICTED, MERGE, POLICY, REINSERT
 from exdbsql.engine.mvcc.dots.version_vectors import (
     Dots,
     branch_from,
+    covers,
     is_branch,
     is_other_lineage,
     is_written_on,
@@ -48,11 +51,13 @@ from exdbsql.engine.replication.pieces import cost_of, pieces
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.engine.replication.quarantine import Withholding
 from exdbsql.engine.replication.resolution import KEEP_SOURCE, Resolution, Resolver, Version, are_separate_writes
+from exdbsql.engine.replication.sites.rights import SiteRights
+from exdbsql.engine.replication.sites.submissions import Submission
 from exdbsql.engine.replication.spilled_changes import Piece
 from exdbsql.engine.txn import constraints
 from exdbsql.schema.distribution.dot_set import Dot, DotSet
 from exdbsql.schema.distribution.hybrid_clock import is_timestamp
-from exdbsql.schema.distribution.knowledge import NO_KNOWLEDGE, Knowledge, merged
+from exdbsql.schema.distribution.knowledge import NO_KNOWLEDGE, Knowledge, is_site_filter, merged
 from exdbsql.schema.distribution.shipment import (
     EXCLUDED,
     Change,
@@ -62,7 +67,7 @@ from exdbsql.schema.distribution.shipment import (
     TableShipment,
     columns_of,
 )
-from exdbsql.schema.errors import ConflictError, DataError, ProtocolError
+from exdbsql.schema.errors import DataError, ProtocolError
 from exdbsql.schema.model.conflict_policy import NEWEST_WINS
 from exdbsql.schema.threads.steps import BYTES_PER_ROW, Steps
 from exdbsql.schema.types.codec import is_identical
@@ -78,6 +83,7 @@ class Exchanges(Protocol):
     """What a merge uses of ``distributed.Exchange``."""
 
     compile_filter: Callable[[StoredTable, str], RowFilter]
+    site_rights: SiteRights
 
     def incoming_to(self, store: StoredTable) -> list[Incoming]: ...
 
@@ -95,7 +101,9 @@ class RowMerge:
         source: int,
         keep: str | None,
         conflicts: Conflicts,
+        submission: Submission | None,
     ) -> None:
+        self._submission = submission
         self._database = database
         self._exchanges = exchanges
         self._pending = pending
@@ -115,16 +123,17 @@ class RowMerge:
         self._theirs = Causality(source, NO_KNOWLEDGE, self._compile)
         self._filter: str | None = None
         self._target = MergeTarget(database, pending, incoming, dots, conflicts)
-        self._withholding = Withholding(database, pending, incoming, dots)
+        self._withholding = Withholding(database, pending, incoming, dots, source)
         self._count = 0
         self._present: ScratchMap | None = None  # the keys of a complete shipment
 
     def run(self, shipment: Iterable[TableShipment], form: str) -> Steps[int]:
         """Merge all pieces, which must have this `form`. Return the number of rows and tombstones taken."""
-        incoming = self._incoming
-        for number, piece in enumerate(shipment):
-            if piece.form != form:
-                raise altered_table(self._store.name, self._source)
+        incoming, submission = self._incoming, self._submission
+        for number, sent in enumerate(shipment):
+            if sent.form != form:
+                raise shipments.altered_table(self._store.name, self._source)
+            piece = submission.screened(sent, self._exchanges.incoming_to(self._store)) if submission else sent
             if number == 0:
                 self._begin(piece)
             changes = piece.changes
@@ -145,6 +154,8 @@ class RowMerge:
                 if self._keep == DISCARD:
                     yield self._overrule(some)
                     continue
+                if submission and some:
+                    some = submission.permitted(some, self._target)
                 if self._filter is not None:
                     some = self._apply_filter(some, self._filter)
                 yield max(count, self._merge(columns_of(some)) if some else 0)
@@ -158,11 +169,20 @@ class RowMerge:
         self._theirs = Causality(self._source, Knowledge.of(piece.vector), self._compile)
         self._filter = piece.row_filter
         self._check_overlap()
-        self._incoming.gained |= piece.gain
+        self._gain(piece.gain)
         if self._filter is None and self._theirs.knowledge.evicted:
             unheard = evicted_unheard(self._source, self._theirs.knowledge, self._dots.knowledge)
             self._incoming.evicted_unheard |= unheard
         due_changes.note_repeated(self._incoming, self._filter, self._theirs.knowledge)
+
+    def _gain(self, gain: Knowledge) -> None:
+        self._incoming.gained |= self._submission.limited(gain) if self._submission else gain
+
+    def _has_dropped(self, ours: Causality, dot: Dot, row: Row | None) -> bool:
+        """Whether this node has had a version that it lacks. For a confined site, a policy may only have hidden it."""
+        if is_site_filter(self._filter) and not (dot in ours.knowledge.received or covers(ours.knowledge.evicted, dot)):
+            return False
+        return ours.has_seen(dot, row)
 
     def _check_overlap(self) -> None:
         """A filter reserves no key for an excluded row, so no other exchange may bring an earlier version meanwhile."""
@@ -181,7 +201,7 @@ class RowMerge:
             columns = columns_of(changes)
             dots = list(zip(columns.origins, columns.counters, strict=True))
             if not theirs.held.includes_all(dots):
-                self._incoming.gained |= theirs.passed_on(self._filter, DotSet.of(dots))
+                self._gain(theirs.passed_on(self._filter, DotSet.of(dots)))
 
     def _ours(self) -> Causality:
         return Causality(node_of(self._database.origin), self._target.knowledge(), self._compile)
@@ -201,8 +221,12 @@ class RowMerge:
                 contested.append(dot)  # another exchange may be bringing an older version
             if mine is None or not ours.matches(text, row := self._target.row_of(key)):
                 continue
-            if change[1] is not EXCLUDED:
+            if change[1] is None and is_site_filter(text) and self._theirs.holds(mine, row):
+                left[key] = mine  # The eviction of a tombstone would keep older rows from arriving.
+            elif change[1] is not EXCLUDED:
                 remaining.append(change)
+            elif mine[:2] == dot and is_site_filter(text):  # The hub withdraws this version.
+                left[key] = mine
             elif self._counting is not None:  # The row stays while the source may lack one of its totals.
                 if self._theirs.holds(mine, row):
                     left[key] = mine
@@ -288,7 +312,9 @@ class RowMerge:
         """Whether the source has seen every version that this node has of these rows."""
         if self._target.earlier and any(self._incoming.dots_of(keys)):
             return False
-        return self._theirs.knowledge.holds_all(list(filter(None, self._dots.get_many(keys))))
+        stored = list(filter(None, self._dots.get_many(keys)))
+        needs_times = stored and self._newest_wins and self._submission  # `_is_later` refutes a false vector.
+        return not needs_times and self._theirs.knowledge.holds_all(stored)
 
     def _merge_each(self, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
         """Apply the rules row by row. Return the keys that get a new row or dot."""
@@ -301,7 +327,7 @@ class RowMerge:
             if mine and mine[:2] == dot[:2]:
                 continue
             own_row = self._target.row_of(key) if mine and (needs_rows or is_other_lineage(dot, mine)) else None
-            if mine is None and ours.has_seen(dot, row):
+            if mine is None and self._has_dropped(ours, dot, row):
                 absent.append(dot)
             elif mine is None or (theirs.supersedes(dot, row, mine, own_row) and not self._is_later(mine, dot)):
                 if mine and theirs.is_blind_write(dot, mine, own_row):
@@ -332,10 +358,16 @@ class RowMerge:
         incoming, taken, absent = self._incoming, [], []
         own_dots = self._target.dots_of(changes.keys)
         for key, row, dot, mine in zip(changes.keys, changes.rows, changes.dots(), own_dots, strict=True):
-            if mine is None and ours.has_seen(dot, row):
+            if mine is None and self._has_dropped(ours, dot, row):
                 absent.append(dot)
                 continue
             theirs = Version(row, dot)
+            if mine and counting.are_unrelated(mine, dot):
+                own = Version(self._target.row_of(key), mine)
+                if (winner := self._protected(own, theirs)) is not None:
+                    incoming.settled += mine[:2] != SETTLED_HERE
+                    taken.append((key, winner.row, counting.overruling(winner.dot, dot if winner is own else mine)))
+                    continue
             if mine is None or (self._may_miss_delete(mine) and counting.are_unrelated(mine, dot)):
                 made = counting.taken(theirs)
             elif joined := counting.merged(Version(self._target.row_of(key), mine), theirs, ours, self._theirs):
@@ -375,6 +407,16 @@ class RowMerge:
         """Add the resolution of a conflict to `taken`, or report it. `blind` is one of the two dots, for rule 7."""
         incoming = self._incoming
         ours, aliases = self._target.version_of(key, mine), self._target.aliases_of(key, mine)
+        if (winner := self._protected(ours, theirs)) is not None:
+            incoming.settled += mine != SETTLED_HERE
+            incoming.needs_timestamps = True
+            taken.append((key, winner.row, SETTLED_HERE))
+            return
+        is_delivered = is_site_filter(self._filter) and mine != SETTLED_HERE and not self._newest_wins
+        if is_delivered and node_of(mine[0]) != node_of(self._database.origin):
+            taken.append((key, *theirs))
+            self._count += 1
+            return
         continued = [alias for alias in aliases if self._theirs.continues(theirs.dot, alias)]
         is_successor = any(ours.row is None or not is_other_lineage(theirs.dot, alias) for alias in continued)
         later, earlier = (ours, theirs) if blind == mine else (theirs, ours)
@@ -393,8 +435,8 @@ class RowMerge:
                 self._store, key, self._source, mine, theirs.dot, is_blind_write=bool(blind or continued)
             )
             return
-        if blind and winner is later:
-            if later is theirs:
+        if (blind and winner is later) or (is_delivered and winner is theirs):
+            if winner is theirs:
                 taken.append((key, *theirs))
                 self._count += 1
             return
@@ -414,6 +456,15 @@ class RowMerge:
             taken.append((key, winner.row, SETTLED_HERE))
         elif winner is theirs:
             taken.append((key, *theirs))
+
+    def _protected(self, ours: Version, theirs: Version) -> Version | None:
+        """Return the one of two concurrent versions that wins by rule 11, and log the other."""
+        forbids = partial(self._exchanges.site_rights.forbids, self._store)
+        if (is_ours := forbids(theirs, ours)) == forbids(ours, theirs):
+            return None
+        winner, loser = (ours, theirs) if is_ours else (theirs, ours)
+        self._log_conflict(loser, winner, POLICY)
+        return winner
 
     def _is_later(self, dot: Dot, other: Dot) -> bool:
         """Whether time proves that `other` does not supersede `dot`, whatever a partial replica has heard of."""
@@ -457,13 +508,3 @@ class RowMerge:
 def _check_dots(least: int) -> None:
     if least < 0:
         raise ProtocolError("received a change with a negative origin or counter")
-
-
-def altered_table(table: str, source: int) -> ConflictError:
-    """The error for a table whose definition differs between the nodes, or changes during the checks."""
-    return ConflictError(
-        f"table {table} is being altered: node {source} and this node do not have the same definition yet",
-        hint="Run it again.",
-        table=table,
-        winner=source,
-    )

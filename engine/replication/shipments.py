@@ -5,11 +5,11 @@ Such a shipment is complete: a missing row that the source holds the dot of was 
 The `due` dots in a shipment's knowledge are the target's, at the time of its request.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import chain, repeat
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, lineages_in, part_of
@@ -20,6 +20,7 @@ from exdbsql.engine.txn.reads import Reads
 from exdbsql.schema.distribution.dot_set import DotSet, Lineage
 from exdbsql.schema.distribution.knowledge import Bookmark, Knowledge, merged
 from exdbsql.schema.distribution.shipment import EXCLUDED, Change, ChangeColumns, RowFilter, TableShipment, columns_of
+from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -65,23 +66,10 @@ class Selection:
 
     def read(self, reads: Reads) -> Iterator[TableShipment]:
         """Yield at least one piece, without the lock. `reads` must have the snapshot of the selection."""
-        batches = self._batches(reads)
-        changes = next(batches, ())
-        if self.marker:
-            changes = [*self.marker, *changes]
-        for following in batches:
-            yield replace(self.empty, changes=changes, more=True)
-            changes = following
-        yield replace(self.empty, changes=changes)
-
-    def _batches(self, reads: Reads) -> Iterator[Sequence[Change]]:
-        store = self.store
-        for keys, origins, counters, lineages in _columns(self.blocks):
-            for part, rows in read_slices(store, keys, partial(reads.get_each, store)):
-                changes = ChangeColumns(
-                    keys[part], rows, origins[part], counters[part], lineages[part] if any(lineages) else ()
-                )
-                yield changes if self.row_filter is None else self._filtered(changes, self.row_filter)
+        batches: Iterator[Any] = changes_in(self.store, self.blocks, reads)
+        if (row_filter := self.row_filter) is not None:
+            batches = (self._filtered(changes, row_filter) for changes in batches)
+        return as_pieces(self.empty, batches, self.marker)
 
     def _filtered(self, changes: ChangeColumns, row_filter: RowFilter) -> Sequence[Change]:
         matches, matches_key = row_filter
@@ -92,6 +80,38 @@ class Selection:
         if self.store.definition.counters:  # The totals would reveal the values of an excluded row.
             changes = columns_of([change[:4] if change[1] is EXCLUDED else change for change in changes])
         return [change for change in changes if change[1] is not EXCLUDED] if self.omits_excluded else changes
+
+
+def changes_in(store: StoredTable, blocks: Iterator[tuple[int, Block]], reads: Reads) -> Iterator[ChangeColumns]:
+    """Yield the changes of some dots in batches. `reads` must have the snapshot of the blocks."""
+    for keys, origins, counters, lineages in _columns(blocks):
+        for part, rows in read_slices(store, keys, partial(reads.get_each, store)):
+            yield ChangeColumns(
+                keys[part], rows, origins[part], counters[part], lineages[part] if any(lineages) else ()
+            )
+
+
+def as_pieces(
+    empty: TableShipment, batches: Iterator[Sequence[Change]], marker: Sequence[Change] = ()
+) -> Iterator[TableShipment]:
+    """Yield a piece for each batch, and at least one."""
+    changes = next(batches, ())
+    if marker:
+        changes = [*marker, *changes]
+    for following in batches:
+        yield replace(empty, changes=changes, more=True)
+        changes = following
+    yield replace(empty, changes=changes)
+
+
+def keys_of(database: "EngineState", table: str) -> Iterator[TableShipment]:
+    """Capture the keys and dots of a table, as changes without rows. The caller holds the commit lock."""
+    store = database.tables.get(table)
+    if store is None or store.distributed is None:
+        return iter([TableShipment(table, {}, ())])
+    columns = _columns(store.distributed.blocks_unknown_to({}))
+    batches = (ChangeColumns(keys, [None] * len(keys), origins, counters) for keys, origins, counters, _ in columns)
+    return as_pieces(TableShipment(table, {}, (), form_of(store, database.dictionary)), batches)
 
 
 def select(
@@ -121,7 +141,7 @@ def select(
     if own.is_partial and target.is_fragmented:
         own = replace(own, bookmarks={node_of(database.origin): Bookmark(dots.epoch, own.bound)})
     empty = TableShipment(store.name, own, (), form_of(store, database.dictionary), row_filter=text)
-    blocks = chain(_blocks_in_gaps(dots, gaps), dots.blocks_unknown_to(bound))
+    blocks = blocks_outside(dots, bound, gaps)
     return Selection(store, empty, marker, blocks, row_filter, omits_excluded=is_first_filtered)
 
 
@@ -129,6 +149,11 @@ def count_lacking(dots: Dots, target: Knowledge, text: str | None) -> int:
     """Return the number of rows and tombstones that `target` lacks. The caller holds the commit lock."""
     bound, gaps = target.with_bookmark(dots.epoch).bound_and_gaps(text)
     return dots.count_unknown_to(bound) + sum(len(block) for _, block in _blocks_in_gaps(dots, gaps))
+
+
+def blocks_outside(dots: Dots, bound: Mapping[int, int], gaps: DotSet) -> Iterator[tuple[int, Block]]:
+    """Capture the dots in the gaps of a vector and beyond it. The caller holds the commit lock."""
+    return chain(_blocks_in_gaps(dots, gaps), dots.blocks_unknown_to(bound))
 
 
 def _blocks_in_gaps(dots: Dots, wanted: DotSet) -> Iterator[tuple[int, Block]]:
@@ -142,19 +167,30 @@ def _blocks_in_gaps(dots: Dots, wanted: DotSet) -> Iterator[tuple[int, Block]]:
 
 
 def _columns(blocks: Iterator[tuple[int, Block]]) -> Iterator[tuple[list[Key], list[int], list[int], list[Lineage]]]:
-    """Regroup blocks into pieces of keys, origins, counters and lineages."""
+    """Regroup blocks into pieces of keys, origins, counters and lineages. The counters of an origin ascend."""
     size = piece_rows()
     keys: list[Key] = []
     origins: list[int] = []
     counters: list[int] = []
     lineages: list[Lineage] = []
     for origin, block in blocks:
-        keys += block.values()
+        order = sorted(block)
+        keys += map(block.__getitem__, order)
         origins += [origin] * len(block)
-        counters += block
-        lineages += map(lineages_in(block).get, block, repeat(0))
+        counters += order
+        lineages += map(lineages_in(block).get, order, repeat(0))
         while len(keys) >= size:
             yield keys[:size], origins[:size], counters[:size], lineages[:size]
             del keys[:size], origins[:size], counters[:size], lineages[:size]
     if keys:
         yield keys, origins, counters, lineages
+
+
+def altered_table(table: str, source: int) -> ConflictError:
+    """The error for a table whose definition differs between the nodes, or changes during the checks."""
+    return ConflictError(
+        f"table {table} is being altered: node {source} and this node do not have the same definition yet",
+        hint="Run it again.",
+        table=table,
+        winner=source,
+    )

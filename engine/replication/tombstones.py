@@ -51,7 +51,11 @@ def sweep(
     assert dots is not None
     answers = {node: one if one is not None and one.form in forms else None for node, one in members.items()}
     yield from clearances.learn(
-        answers, asked_at, dots.knowledge, deletes_win=store.definition.on_conflict == NEWEST_WINS
+        answers,
+        asked_at,
+        dots.knowledge,
+        deletes_win=store.definition.on_conflict == NEWEST_WINS,
+        confined=database.dictionary.access.admissions,
     )
     cleared = DotSet.up_to(dots.vector)
     for node in members:

@@ -239,6 +239,8 @@ class NodeCalls:
         with self._exchanging(call.__name__) as wait:
             chosen = ExchangeTables(self._session, tables, where)
             chosen.require("SELECT", "INSERT", "UPDATE", "DELETE")  # it reads on one node and writes on another
+            if tables is not None and call == self._node.exchange.gather:
+                chosen.require_deliverable()
             if filters := chosen.filters():
                 self._prepare_partial_replica("a row filter")
             report: ExchangeReport = call(chosen.names, nodes, keep=_kept_side(on_conflict), wait=wait, filters=filters)

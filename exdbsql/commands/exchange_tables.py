@@ -7,14 +7,17 @@ from typing import Any
 from exdbsql.commands.context import CommandSession
 from exdbsql.common.interface import Where
 from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.dots.version_vectors import node_of
 from exdbsql.engine.query.filters.constants import folded
 from exdbsql.engine.query.filters.predicates import local_predicate, row_filter
 from exdbsql.engine.query.filters.stored_text import to_stored
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.distribution.shipment import RowChoice
 from exdbsql.schema.errors import ConflictError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.access import denied
 from exdbsql.schema.model.partition_tree import subtree_of
-from exdbsql.schema.model.row_security import require_unrestricted
+from exdbsql.schema.model.row_security import has_row_privilege, require_unrestricted
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import Table, TableKind
 
@@ -29,6 +32,7 @@ class ExchangeTables:
     def __init__(self, session: CommandSession, tables: Sequence[str] | None, where: Where) -> None:
         self._session = session
         self._dictionary = dictionary = session.engine.dictionary
+        self._site = dictionary.access.admissions.get(node_of(session.engine.origin))
         self._visible = Names(dictionary, session.names.path)
         self._named: set[str] | None = None  # set by `cascade`
         self._partitioned: list[str] = []
@@ -73,8 +77,12 @@ class ExchangeTables:
     def require(self, *privileges: str) -> None:
         """Raise 42501 unless the role has all these privileges, and SELECT on each table with a condition.
 
-        Exchanges cannot apply policies, so the role must also bypass them.
+        Exchanges cannot apply its policies, so the role must also bypass them. A confined site's own role is exempt there,
+        because the hub applies its rights.
         """
+        access, user = self._dictionary.access, self._session.settings.current_user
+        if self._site and not access.is_superuser(user) and access.is_member(user, self._site.role, inherited=True):
+            return
         if self._dictionary.access.is_superuser(self._session.settings.current_user):
             self._session.require_superuser("exchange rows")  # fails if the session's role was dropped
             return
@@ -83,6 +91,16 @@ class ExchangeTables:
                 self._session.require_privilege(self._dictionary.table(name), privilege)
         for name in (*self._partitioned, *self.names):
             require_unrestricted(self._dictionary, name, self._session.settings.current_user, "exchanging rows")
+
+    def require_deliverable(self) -> None:
+        """On a confined site, raise 42501 for a table of which the hub would send nothing."""
+        for name in self.names:
+            if self._site and not has_row_privilege(
+                self._dictionary, self._dictionary.table(name), self._site.role, "SELECT"
+            ):
+                error = denied(f"permission denied for table {bare_name(name)}")
+                error.detail = f'The site\'s role "{self._site.role}" lacks SELECT.'
+                raise error
 
     def filters(self) -> dict[str, str]:
         """Return the stored text of each condition."""

@@ -3,15 +3,15 @@
 The engine writes log records. This module decides when a durable node syncs them.
 """
 
-from collections.abc import Callable, Generator, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
 from typing import Final, TypeVar, cast
 
 from exdbsql.cluster.state_machine import Vector
 from exdbsql.cluster.threads import fibers
-from exdbsql.engine.replication.distributed import Exchange, Shipped
+from exdbsql.engine.replication.distributed import Exchange, KeysOf, Pieces, Shipped
 from exdbsql.engine.replication.eviction import Counts, Receipts
-from exdbsql.schema.distribution.shipment import Condition, TableShipment
+from exdbsql.schema.distribution.shipment import Condition
 from exdbsql.schema.errors import ClusterError, OperationalError
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
 from exdbsql.schema.threads.preemption import blocking
@@ -48,6 +48,8 @@ class ClusterExchangeStore:
         self.quarantined = exchange.quarantined
         self.prepare_quarantined = exchange.prepare_quarantined
         self.free_garbage = exchange.free_garbage
+        self.is_confined = exchange.is_confined
+        self.read_keys = exchange.read_keys
         self.kept = exchange.kept
         self._exchange = exchange
         self._sync = sync
@@ -70,16 +72,18 @@ class ClusterExchangeStore:
         else:
             yield from steps
 
-    def read_changes(
-        self, wanted: Mapping[str, Vector], filters: Mapping[str, str]
-    ) -> Generator[TableShipment | None, None, None]:
-        """Yield the rows and tombstones that each table's vector does not cover.
+    def read_changes(self, wanted: Mapping[str, Vector], filters: Mapping[str, str]) -> Pieces:
+        """Yield the rows and tombstones that each table's vector does not cover."""
+        return self._synced(self._exchange.read_changes(wanted, filters))
 
-        A durable node syncs them first, because a commit replayed from the log would get different dots (R10,
-        version-vector merge).
-        """
+    def deliver(self, site: int, wanted: Mapping[str, Vector], filters: Mapping[str, str], keys_of: KeysOf) -> Pieces:
+        """Like `read_changes`, for a confined site."""
+        return self._synced(self._exchange.deliver(site, wanted, filters, keys_of))
+
+    def _synced(self, pieces: Pieces) -> Pieces:
+        """A durable node syncs its changes first, because a commit replayed from the log would get different dots."""
         sync = self._sync
-        with closing(self._exchange.read_changes(wanted, filters)) as pieces:
+        with closing(pieces):
             for piece in pieces:
                 if piece is not None and sync is not None:
                     sync()

@@ -11,6 +11,10 @@ from typing import Final
 FIRST_TIMESTAMP: Final = 1 << 48
 """A time in 1978, which counting from 1 does not reach."""
 
+TOLERANCE_US: Final = 60_000_000
+"""How far the clock of a confined site may be ahead."""
+_FOLLOWING_CHANGES: Final = 1_000_000
+
 
 def wall_clock_us() -> int:
     """Return the microseconds since 1970."""
@@ -33,3 +37,12 @@ def next_counter(own: int, highest: int, time_us: int | None) -> int:
     if time_us is not None:
         return max(time_us, highest + 1, FIRST_TIMESTAMP)
     return (highest if is_timestamp(highest) else own) + 1
+
+
+def latest_plausible(time_us: int, highest: int) -> int:
+    """Return the highest counter that a voter accepts from a confined site. `highest` is that of the other nodes.
+
+    A counter beyond twice the tolerance comes from the clock of a trusted node, and the site has to follow it.
+    """
+    time_us = max(time_us, FIRST_TIMESTAMP)
+    return highest + _FOLLOWING_CHANGES if highest > time_us + 2 * TOLERANCE_US else time_us + TOLERANCE_US

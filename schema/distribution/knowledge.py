@@ -25,6 +25,19 @@ MAX_RANGES: Final = 1024
 
 _NAME_OR_NUMBER: Final = re.compile(r'("[^"]*")|[0-9.]+')
 
+SITE_FILTER: Final = "site "
+"""Begins the text of a filter that also has the policies of a confined site. Every row that the site stores passes those."""
+
+
+def site_filter(text: str | None) -> str:
+    """Return the filter of a shipment to a confined site, with the statement's own filter if it has one."""
+    return SITE_FILTER + (text or "")
+
+
+def is_site_filter(text: str | None) -> bool:
+    """Whether `site_filter` has made a text."""
+    return text is not None and text.startswith(SITE_FILTER)
+
 
 def merged(vector: Mapping[int, int], other: Mapping[int, int]) -> dict[int, int]:
     """The least vector that covers what either does."""
@@ -95,7 +108,7 @@ class Knowledge(Mapping[int, int]):
     @property
     def is_partial(self) -> bool:
         """Whether a version vector cannot express it."""
-        return bool(self.gaps.edges or self.filtered or self.evicted or self.due)
+        return bool(self.gaps.edges or self.filtered or self.evicted or self.due or self.bookmarks)
 
     @property
     def is_fragmented(self) -> bool:
@@ -154,7 +167,9 @@ class Knowledge(Mapping[int, int]):
         everything, dots = DotSet.up_to(self.bound), self.held if dots is None else dots
         if row_filter is None:
             return Knowledge(self.bound, everything - dots, bookmarks=self.bookmarks)
-        return Knowledge(self.bound, everything, {row_filter: dots})
+        return Knowledge(
+            self.bound, everything, {row_filter: dots}, bookmarks=self.bookmarks if is_site_filter(row_filter) else {}
+        )
 
     def without(self, dots: DotSet) -> "Knowledge":
         """Return the knowledge that lacks some dots under `bound`. A bookmark would include them."""

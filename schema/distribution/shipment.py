@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import field
 from enum import IntEnum
+from itertools import compress
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
 from exdbsql.schema.distribution.dot_set import Dot, Lineage
@@ -64,6 +65,11 @@ class ChangeColumns(Sequence[Change]):
         if not self.lineages:
             return list(zip(self.origins, self.counters, strict=True))
         return [dot if dot[2] else dot[:2] for dot in zip(self.origins, self.counters, self.lineages, strict=True)]
+
+    def only(self, wanted: Sequence[bool]) -> "ChangeColumns":
+        """Return the changes whose flag is set."""
+        columns: Any = self.keys, self.rows, self.origins, self.counters, self.lineages
+        return self if all(wanted) else ChangeColumns(*(list(compress(column, wanted)) for column in columns))
 
     def __len__(self) -> int:
         return len(self.keys)

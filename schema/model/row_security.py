@@ -2,10 +2,11 @@
 
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.access import PUBLIC, ObjectKey, denied
+from exdbsql.schema.model.access import PUBLIC, ObjectKey, denied, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.model.policies import Policy
+from exdbsql.schema.model.table import Table
 
 
 def is_restricted(dictionary: Dictionary, table: str, role: str) -> bool:
@@ -30,6 +31,16 @@ def may_see_reported_rows(dictionary: Dictionary, table: str, role: str) -> bool
     above = ancestors_of(dictionary, dictionary.tables[table]) if table in dictionary.tables else ()
     is_hidden = any(is_restricted(dictionary, one.name, role) for one in above)
     return not is_hidden and may_read_all_rows(dictionary, table, role)
+
+
+def has_row_privilege(dictionary: Dictionary, table: Table, role: str, privilege: str) -> bool:
+    """Whether a role exists, and may use a table's rows by naming it or one of its partitioned ancestors."""
+    access = dictionary.access
+    return role in access.roles and any(
+        access.allows(role, schema_key(one.name), "USAGE")
+        and access.allows(role, ObjectKey("table", one.name), privilege)
+        for one in (table, *ancestors_of(dictionary, table))
+    )
 
 
 def policies_of(dictionary: Dictionary, table: str, role: str) -> list[Policy]:

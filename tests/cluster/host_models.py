@@ -209,6 +209,9 @@ class ModelStore:
     def free_garbage(self) -> None:
         pass
 
+    def is_confined(self, node_id: int) -> bool:
+        return False
+
     def has_tombstones(self, table: str) -> bool:
         return any(row is None for row, _ in self.rows[table].values())
 

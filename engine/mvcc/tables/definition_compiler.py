@@ -5,7 +5,7 @@ Storage does not import the SQL compiler. Importing `exdbsql.engine.query.prepar
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.mvcc.tables.computed_index import IndexFunction
     from exdbsql.schema.distribution.shipment import RowFilter
     from exdbsql.schema.model.dictionary import Dictionary
+    from exdbsql.schema.model.search_path import SearchPath
     from exdbsql.schema.model.table import Check, IndexDef, Table, View
     from exdbsql.schema.types.sql_types import SqlType
 
@@ -37,6 +38,22 @@ class RowFunctions:
 
 
 @lazy_dataclass(frozen=True)
+class RoleFilter:
+    """The compiled policies of one role for one table and command.
+
+    Attributes:
+        passing: takes a transaction of that role and rows, and returns the positions of those that pass.
+        tables: the tables that it reads.
+        is_by_key: whether it reads only the primary key of a row.
+    """
+
+    passing: Callable[[Any, Sequence[Row]], Iterable[int]]
+    tables: tuple[str, ...] = ()
+    is_by_key: bool = True
+    reads_clock: bool = False
+
+
+@lazy_dataclass(frozen=True)
 class DefinitionCompiler:
     """The compiler functions that storage calls. Each is documented under the same name in `exdbsql.engine.query`."""
 
@@ -47,6 +64,7 @@ class DefinitionCompiler:
     change_function: Callable[..., Callable[..., Row]]
     index_function: Callable[[Table, IndexDef, Dictionary], IndexFunction]
     row_filter: Callable[[str, Table, Dictionary], RowFilter]
+    role_filter: Callable[[Table, Catalog, SearchPath, str, bool], RoleFilter]
     part_types: Callable[[Table, IndexDef, Dictionary], list[SqlType]]
     check_is_volatile: Callable[[Dictionary, Table, Check], bool]
     change_is_volatile: Callable[[Dictionary, Table, str], bool]

@@ -55,6 +55,13 @@ def secured_change(queries: QueryBinder, change: Change, target: Source, role: s
     return replace(change, source=source)
 
 
+def row_conditions(queries: QueryBinder, table: Table, rel: int, command: str, *, is_new: bool) -> tuple[Expr, ...]:
+    """The conditions of one command on the existing or new rows of a table, which come from the relation `rel`."""
+    row = policy_row(table, rel)
+    policies = _applying(queries, row, "")
+    return () if policies is None else policies.filters(command, is_new=is_new)
+
+
 def _with_guarded_conflict(insert: Insert, policies: _Policies) -> Insert:
     """Unlike in PostgreSQL, the WHERE of DO UPDATE never reads a hidden row. Such a row goes on to fail its check."""
     conflict = insert.conflict
@@ -101,13 +108,13 @@ class _Policies:
     def __init__(self, queries: QueryBinder, table: Table, source: Source, role: str, policies: list[Policy]) -> None:
         self._queries, self._table, self._source, self._role, self._policies = queries, table, source, role, policies
 
-    def filters(self, *commands: str) -> tuple[Expr, ...]:
-        """The conditions on existing rows. As in PostgreSQL, the restrictive ones come first."""
+    def filters(self, *commands: str, is_new: bool = False) -> tuple[Expr, ...]:
+        """The conditions on existing rows, or on new ones. As in PostgreSQL, the restrictive ones come first."""
         row = policy_row(self._table, self._source.rel)
         row.system = self._source.system
         groups: list[tuple[str, ...]] = []
         for command in commands:
-            permissive, *restrictive = self._conditions(command, is_new=False).values()
+            permissive, *restrictive = self._conditions(command, is_new=is_new).values()
             groups += *restrictive, permissive
         bound = (self._any(texts, row) for texts in dict.fromkeys(groups))
         return tuple(part for condition in bound for part in conjuncts(condition) if part != true())

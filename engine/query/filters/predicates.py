@@ -1,9 +1,10 @@
 """Checks a condition and compiles it to a function of a row. A row matches if the condition is true."""
 
+import re
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -19,11 +20,29 @@ from exdbsql.engine.query.ir.plan import rewrite, walk
 from exdbsql.engine.query.ir.zone_dependence import depends_on_zone
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.semantics import operators
+from exdbsql.schema.distribution.knowledge import SITE_FILTER, is_site_filter
 from exdbsql.schema.distribution.shipment import RowChoice, RowFilter
+from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax import tree
+from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.types.sql_types import TIMESTAMPTZ, SqlType
 from exdbsql.schema.values.date_style import DEFAULT, DateStyle, current
+
+_LONGEST_SITE_FILTER: Final = 4000
+_CONSTANTS: Final = syntax.String, syntax.Number, syntax.Boolean, syntax.Null
+_TESTS: Final = (
+    syntax.Logical,
+    syntax.Not,
+    syntax.IsNull,
+    syntax.IsTruth,
+    syntax.IsDistinct,
+    syntax.Between,
+    syntax.InList,
+)
+_CHEAP: Final = *_CONSTANTS, *_TESTS, syntax.ColumnRef, syntax.TypeName, syntax.Array
 
 
 def row_filter(text: str, table: Table, dictionary: Dictionary) -> RowFilter:
@@ -32,12 +51,16 @@ def row_filter(text: str, table: Table, dictionary: Dictionary) -> RowFilter:
     Raises:
         Error: the text does not fit the table, or its result can differ between nodes or times.
     """
+    if is_site_filter(text):
+        if not (text := text.removeprefix(SITE_FILTER)):
+            return RowFilter(lambda _: True, lambda _: True)
+        _require_cheap(text)
     condition = _bound(from_stored(text, table, dictionary), table, dictionary)
     _require_immutable(condition)
     matches = _compiled(condition, dictionary, DEFAULT)
     positions = table.key_positions
     read = {part.index for part in walk(condition) if isinstance(part, Column)}
-    if not all(at in positions and _has_one_spelling(table.columns[at].type) for at in read):
+    if not is_decided_by_key(table, read):
         return RowFilter(matches, None)
     places = [positions.index(at) if at in read else None for at in range(max(read, default=0) + 1)]
 
@@ -46,6 +69,29 @@ def row_filter(text: str, table: Table, dictionary: Dictionary) -> RowFilter:
         return matches(tuple([None if at is None else parts[at] for at in places]))
 
     return RowFilter(matches, matches_key)
+
+
+def is_decided_by_key(table: Table, read: set[int]) -> bool:
+    """Whether a condition on these columns has one result for all versions of a row."""
+    return all(at in table.key_positions and _has_one_spelling(table.columns[at].type) for at in read)
+
+
+def _require_cheap(text: str) -> None:
+    """A confined site must not make the hub compute for long."""
+    if len(text) > _LONGEST_SITE_FILTER or not all(map(_is_cheap, tree.walk(parse_expression(text.partition(" ")[2])))):
+        raise NotSupportedError(
+            "the row filter of a confined site can only compare columns with constants",
+            hint=f"Use a policy for other conditions, and for more than {_LONGEST_SITE_FILTER} characters.",
+        )
+
+
+def _is_cheap(node: syntax.Node) -> bool:
+    match node:
+        case syntax.Operation():
+            return node.op in ("=", "<>", "!=", "<", "<=", ">", ">=", "-") and not node.name
+        case syntax.Cast():
+            return isinstance(node.operand, _CONSTANTS) and not re.search(r"[0-9]{4}", node.type.text)
+    return isinstance(node, _CHEAP)
 
 
 def local_predicate(text: str, table: Table, dictionary: Dictionary, style: DateStyle) -> RowChoice:

@@ -20,6 +20,7 @@ from exdbsql.engine.query.definitions.row_functions import (
 )
 from exdbsql.engine.query.definitions.view_checks import check_view, check_views
 from exdbsql.engine.query.filters.predicates import row_filter
+from exdbsql.engine.query.role_filters import role_filter
 
 COMPILER: Final = DefinitionCompiler(
     row_functions=row_functions,
@@ -29,6 +30,7 @@ COMPILER: Final = DefinitionCompiler(
     change_function=change_function,
     index_function=index_function,
     row_filter=row_filter,
+    role_filter=role_filter,
     part_types=part_types,
     check_is_volatile=check_is_volatile,
     change_is_volatile=change_is_volatile,

@@ -1,0 +1,161 @@
+"""Stands between the exchanges of a voter and its confined sites. engine/replication/sites/ judges the rows.
+
+1. A site sends requests only for its own operations, and replies only for those in which it takes part.
+2. An operation with a site ends unless its frames keep a least rate. Reports of progress do not extend it.
+3. A prepared shipment reserves rows on the hub until the site asks for its verdict. Each site has a budget for that time.
+4. Errors and vectors reach a site without the values of other rows.
+"""
+
+from collections.abc import Generator, Iterable, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from exdbsql.cluster.exchange import frames
+from exdbsql.cluster.exchange.host import ExchangeHost
+from exdbsql.cluster.exchange.peer_vectors import SURVEY
+from exdbsql.cluster.state_machine import ExchangeStore, Vector
+from exdbsql.cluster.transport.wire import Frame
+from exdbsql.schema.distribution.shipment import TableShipment
+from exdbsql.schema.errors import ClusterError, ConflictError, Error, OperationalError, ProtocolError
+from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, PROGRAM_LIMIT_EXCEEDED
+
+REQUESTS: Final = frozenset(
+    {frames.ASK_VECTORS, frames.CONFIRM, frames.WANT, frames.SHIPMENT, frames.SHIPPED, frames.CANCEL, frames.KEYS}
+)
+REPLIES: Final = frames.TO_ORIGIN | {frames.SHIPMENT, frames.SHIPPED, frames.KEYS}
+
+MAX_OPERATIONS: Final = 16
+"""The operations of one site that a voter serves at once."""
+
+MAX_PIECE_BYTES: Final = 15 << 20
+"""The rows in one frame of a site. A voter closes the link for a frame of more than 16 MiB."""
+
+FIRST_TICKS: Final = 600
+BYTES_PER_TICK: Final = 100
+"""An operation has a minute, and a further second for each kilobyte of rows."""
+
+BUDGET_TICKS: Final = 50
+REFILL_EVERY: Final = 4
+FREE_TICKS: Final = 2
+"""A site can delay verdicts for 5 s, and regains a quarter of the time that passes. A prompt commit costs nothing."""
+
+
+class Confinement:
+    """An `ExchangeHost` that applies these rules. It passes the frames of trusted nodes unchanged."""
+
+    def __init__(self, node_id: int, store: ExchangeStore, host: ExchangeHost) -> None:
+        self._node_id, self._store, self._host = node_id, store, host
+        self._ticks = 0
+        self._deadlines: dict[tuple[int, str], int] = {}
+        self._spent: dict[int, int] = {}
+        self._listings: dict[tuple[int, str, str], tuple[frames.ShipmentReader, bool]] = {}  # with whether it is whole
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._host, name)
+
+    def admits(self, site: int, step: int, name: str, takes_part: bool) -> bool:
+        """Apply rule 1. A reply that it refuses may only be late, so it is no error."""
+        if name.startswith(SURVEY):
+            return step in (frames.ASK_VECTORS, frames.VECTORS)
+        return step in REQUESTS if name.startswith(f"{site}-") else takes_part and step in REPLIES
+
+    def note(self, site: int, frame: Frame) -> None:
+        """Count a frame to or from a site for rule 2."""
+        step, name = frame[1:3]
+        has_rows = step in (frames.SHIPMENT, frames.KEYS) and len(frame) > 5 and type(frame[5]) is bytes
+        if has_rows or (step in REQUESTS and not name.startswith(SURVEY)):
+            deadline = self._deadlines.get((site, name), self._ticks + FIRST_TICKS)
+            self._deadlines[site, name] = deadline + (len(frame[5]) // BYTES_PER_TICK if has_rows else 0)
+
+    def tick(self) -> list[tuple[int, str]]:
+        """Return the operations whose time is over, with their sites. Most have ended long before."""
+        self._ticks += 1
+        if self._ticks % REFILL_EVERY:
+            return []
+        self._spent = {site: ticks - 1 for site, ticks in self._spent.items() if ticks > 1}
+        overdue = [key for key, deadline in self._deadlines.items() if deadline <= self._ticks]
+        for key in overdue:
+            del self._deadlines[key]
+        return overdue
+
+    def spend(self, site: int, ticks: int) -> bool:
+        """Charge a site under rule 3. Return whether its budget is used up."""
+        spent = self._spent[site] = min(self._spent.get(site, 0) + ticks, BUDGET_TICKS)
+        return spent == BUDGET_TICKS
+
+    def check_budget(self, site: int) -> None:
+        """Raise a retryable error if a site may not prepare a shipment now."""
+        if 2 * self._spent.get(site, 0) > BUDGET_TICKS:
+            raise ClusterError(f"node {site} has left exchanges unfinished, and must wait up to 10 s", retryable=True)
+
+    def send_bulk(self, node_id: int, frame: Frame) -> bool:
+        """As ``ExchangeHost.send_bulk``, under rule 4."""
+        if self._store.is_confined(node_id):
+            self.note(node_id, frame)
+            if frame[1] in (frames.VECTORS, frames.WANT):
+                frame = [*frame[:3], [[table, _without_filters(vector)] for table, vector in frame[3]], *frame[4:]]
+        elif frame[1] == frames.SHIPMENT and len(frame[5]) > MAX_PIECE_BYTES and self._store.is_confined(self._node_id):
+            return all(self.send_bulk(node_id, half) for half in _halves(frame))
+        return self._host.send_bulk(node_id, frame)
+
+    def read_changes(
+        self, node_id: int, name: str, wanted: Mapping[str, Vector], filters: Mapping[str, str]
+    ) -> Generator[TableShipment | None, None, None]:
+        """As ``ExchangeStore.read_changes``, for the receiver `node_id` of an operation."""
+        if not self._store.is_confined(node_id):
+            yield from self._store.read_changes(wanted, filters)
+            return
+
+        def keys_of(table: str) -> Iterable[TableShipment] | None:
+            if (key := (node_id, name, table)) not in self._listings:
+                self._listings[key] = frames.ShipmentReader(self._store.map_on_disk), False
+                self.send_bulk(node_id, frames.frame(frames.ASK_KEYS, name, table))
+            reader, is_whole = self._listings[key]
+            return reader.shipments() if is_whole else None
+
+        try:
+            for piece in self._store.deliver(node_id, wanted, filters, keys_of):
+                if piece is not None and (node_id, name) in self._deadlines:
+                    self._deadlines[node_id, name] += 10  # The hub may read many hidden rows.
+                yield piece
+        finally:
+            for table in wanted:
+                self._listings.pop((node_id, name, table), None)
+
+    def take_keys(self, site: int, name: str, fields: Sequence[Any]) -> None:
+        """Handle a KEYS frame. Raises ProtocolError if it is malformed."""
+        if len(fields) < 5:
+            raise ProtocolError("a list of keys is malformed")
+        reader, is_whole = self._listings.get(key := (site, name, frames.text(fields[0])), (None, True))
+        if reader is not None and not is_whole:
+            reader.take(fields)
+            self._listings[key] = reader, not fields[3]
+
+
+def without_values(error: Error) -> Error:
+    """Apply rule 4. These errors can quote rows that the site has not sent."""
+    if isinstance(error, ConflictError) and error.retryable:
+        return ConflictError("a table or row of the exchange is being changed", table=error.table, hint="Run it again.")
+    if error.sqlstate == FOREIGN_KEY_VIOLATION or isinstance(error, OperationalError):
+        error.detail = None
+    return error
+
+
+def _halves(frame: Frame) -> list[Frame]:
+    reader = frames.ShipmentReader(lambda table, cost: None)
+    reader.take(frame[3:])
+    (piece,) = reader.shipments()
+    if not (half := len(piece.changes) // 2):
+        message = f"a confined site cannot send a row of more than {MAX_PIECE_BYTES >> 20} MB in table {piece.table}"
+        raise OperationalError(message, sqlstate=PROGRAM_LIMIT_EXCEEDED)
+    parts = (piece.changes[:half], True), (piece.changes[half:], frame[6])
+    return [frames.shipment_frame(frame[2], replace(piece, changes=list(some), more=more))[0] for some, more in parts]
+
+
+def _without_filters(wire: object) -> object:
+    """The text of a filter can have any value."""
+    if type(wire) is bytes:
+        return wire
+    knowledge = frames.vector_from_wire(wire)
+    due = knowledge.received - knowledge.under(None)
+    return frames.vector_to_wire(replace(knowledge, filtered={}, due={"": due} if due else {}))

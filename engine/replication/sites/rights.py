@@ -1,0 +1,143 @@
+"""What the role of a confined site may do with the rows of a table."""
+
+import os
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.engine.mvcc.base.expression_errors import with_known_errors
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.version_vectors import node_of
+from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
+from exdbsql.engine.mvcc.tables.definition_compiler import RoleFilter, compiler
+from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.replication.resolution import Version
+from exdbsql.engine.txn.session_sequences import SessionValues
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import bare_name, split_name
+from exdbsql.schema.model.access import denied
+from exdbsql.schema.model.admissions import Admission
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.row_security import has_row_privilege
+from exdbsql.schema.model.search_path import SearchPath
+from exdbsql.schema.model.table import Table
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.state import EngineState
+
+_ROW_ERRORS: Final = ("21", "22")
+"""The SQLSTATE classes of errors that one row can cause."""
+
+
+class Right:
+    """The grant and the policies for one role, table and command.
+
+    Attributes:
+        inputs: the tables that the policies read.
+        is_by_key: whether a key decides for all versions of its row.
+    """
+
+    def __init__(self, database: "EngineState", table: Table, role: str, command: str, is_new: bool) -> None:
+        catalog = definitions_in_force(database)
+        self._name, self._is_new, self._id = bare_name(table.name), is_new, os.urandom(8)
+        self._role, self._command = role, command
+        self.is_granted = has_row_privilege(catalog.dictionary, table, role, command)
+        self._filter = RoleFilter(lambda _, rows: ())
+        if self.is_granted:
+            path = SearchPath(split_name(table.name)[0], user=role)
+            self._filter = compiler().role_filter(table, catalog, path, command, is_new)
+        self.inputs = list(map(catalog.table, self._filter.tables))
+        self.is_by_key = self._filter.is_by_key
+        self._planned_for = self._sizes()
+
+    def _sizes(self) -> list[object]:
+        return [(store.dropped, store.is_on_disk, store.count().bit_length() // 2) for store in self.inputs]
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether the inputs need another plan."""
+        return self._sizes() != self._planned_for
+
+    def version(self) -> bytes:
+        """A value that changes whenever the result for an unchanged row may."""
+        if self._filter.reads_clock:
+            return os.urandom(8)
+        return self._id + repr([store.changed_at for store in self.inputs]).encode()
+
+    def allows(self, view: Transaction, rows: Sequence[Row]) -> list[bool]:
+        """Test each row. One that makes a policy fail is not allowed, because the error could quote hidden values."""
+        try:
+            passing = set(with_known_errors("a policy", partial(self._filter.passing, view))(rows)) if rows else ()
+        except Error as error:
+            if not error.sqlstate.startswith(_ROW_ERRORS):
+                raise
+            half = len(rows) // 2
+            return self.allows(view, rows[:half]) + self.allows(view, rows[half:]) if half else [False]
+        return list(map(passing.__contains__, range(len(rows))))
+
+    def refusal(self) -> Error:
+        """The error for a row that is not allowed."""
+        if not self.is_granted:
+            error = denied(f"permission denied for table {self._name}")
+        else:
+            row = "new" if self._is_new else "target"
+            error = denied(f'{row} row violates row-level security policy for table "{self._name}"')
+        error.detail = f'The site\'s role "{self._role}" may not {self._command} this row.'
+        return error
+
+
+class SiteRights:
+    """Compiles and caches the rights of all sites. Except for `admission` and `view`, it needs the commit lock."""
+
+    def __init__(self, database: "EngineState") -> None:
+        self._database = database
+        self._dictionary: Dictionary | None = None
+        self._rights: dict[tuple[int, str, str, bool], Right] = {}
+
+    def admission(self, node_id: int) -> Admission | None:
+        """The admission of a node, or None if it is trusted."""
+        return self._database.dictionary.access.admissions.get(node_id)
+
+    def of(self, site: Admission, store: StoredTable, command: str, *, is_new: bool = False) -> Right:
+        """The right to existing rows, or to new ones. Raises an Error if a policy cannot be used."""
+        if self._dictionary is not self._database.dictionary:
+            self._dictionary, self._rights = self._database.dictionary, {}
+        key = store.definition.id, site.role, command, is_new
+        if (right := self._rights.get(key)) is None or right.is_outdated:
+            right = self._rights[key] = Right(self._database, store.definition, site.role, command, is_new)
+        return right
+
+    @contextmanager
+    def view(self, site: Admission) -> Iterator[Transaction]:
+        """A transaction of the site's role, which never commits."""
+        transaction = self._database.begin()
+        values = transaction.given_values = SessionValues()
+        values.current_user = values.session_user = site.role
+        try:
+            yield transaction
+        finally:
+            transaction.rollback()
+
+    def forbids(self, store: StoredTable, version: Version, other: Version) -> bool:
+        """Whether a confined site has made `version`, and may not replace the row of a concurrent one.
+
+        The voter that accepted the version lacked that row, so it could not apply the policies to it.
+        """
+        site = self.admission(node_of(version.dot[0]))
+        if site is None or other.row is None or self.admission(node_of(self._database.origin)):
+            return False
+        try:
+            right = self.of(site, store, "DELETE" if version.row is None else "UPDATE")
+        except (NotSupportedError, ProgrammingError):  # An unusable policy must not stop the voters' exchanges.
+            return True
+        with self.view(site) as view:
+            return not right.allows(view, [other.row])[0]
+
+
+def row_of_key(table: Table, key: Key) -> Row:
+    """Return a row with this primary key, and NULL in its other columns."""
+    positions = table.key_positions
+    parts = dict(zip(positions, key if len(positions) > 1 else (key,) * len(positions), strict=True))
+    return tuple(map(parts.get, range(len(table.columns))))

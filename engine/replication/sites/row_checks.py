@@ -1,0 +1,69 @@
+"""Tests what a trusted sender has already tested: the types of values, the keys, and the constraints on single rows."""
+
+from collections.abc import Callable, Sequence
+from operator import is_
+from typing import Any, Final
+
+from exdbsql.engine.mvcc.base.expression_errors import with_known_errors
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.partitions.bounds import admits
+from exdbsql.engine.replication.sites.rights import row_of_key
+from exdbsql.engine.txn.constraints import partition_violation
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.errors import DataError, Error, ProtocolError
+from exdbsql.schema.types.codec import is_identical
+from exdbsql.schema.types.key_encoding import encode_key
+from exdbsql.schema.types.sql_types import SqlType
+
+_ROW_IDS: Final = range(1 << 102)
+
+
+def checked_keys(store: StoredTable, keys: Sequence[Key], rows: Sequence[Row | None]) -> Sequence[Key]:
+    """Return the keys in their stored form. Raises ProtocolError for changes that no table of this definition has."""
+    table = store.definition
+    try:
+        whole: Any = (
+            rows
+            if all(rows)
+            else [row_of_key(table, key) if row is None else row for key, row in zip(keys, rows, strict=True)]
+        )
+        columns = list(zip(*whole, strict=True))
+        is_valid = all(_are_stored(one.type, values) for one, values in zip(table.columns, columns, strict=True))
+        if store.key_of is None:
+            is_valid &= all(
+                key in _ROW_IDS if type(key) is int else type(key) is tuple and encode_key(key) for key in keys
+            )
+        else:
+            is_valid &= not any(None in columns[at] for at in table.key_positions)
+            keys = list(map(store.key_of, whole))
+        if is_valid and len(set(keys)) == len(keys):
+            return keys
+    except (Error, ValueError, TypeError, LookupError, AttributeError, ArithmeticError):
+        pass
+    raise ProtocolError(f"received a row that does not fit the columns of table {store.name}")
+
+
+def _are_stored(kind: SqlType, values: Sequence[Any]) -> bool:
+    converted = tuple(map(kind.coerce, values))
+    if kind.exact is None or kind.is_json:  # The conversion does not look into every nested value.
+        for value in filter(None, values):
+            kind.format(value)
+    if all(map(is_, converted, values)) or is_identical(converted, tuple(values)):
+        return True
+    # The text of a tsquery loses redundant grouping when it is read again.
+    return "tsquery" in (one.name for one in kind.scalar_types) and [*map(type, converted)] == [*map(type, values)]
+
+
+def row_test(store: StoredTable, view: Transaction) -> Callable[[Row], None]:
+    """Return a function that raises the error of an INSERT for NOT NULL, CHECK, generated columns and partition bounds."""
+    accepted = view.row_rules(store).accepted
+    is_in_bounds = admits(view.dictionary, store.name) if store.definition.partition_of else None
+
+    def test(row: Row) -> None:
+        if (made := accepted(row, view)) is not row and not is_identical(made, row):
+            raise DataError(f'a generated column of table "{store.name}" has a wrong value')
+        if is_in_bounds is not None and not is_in_bounds(row):
+            partition_violation(store.name)
+
+    return with_known_errors("a constraint", test)

@@ -1,0 +1,212 @@
+"""Judges the changes that a confined site sends.
+
+1. Only the site's own origins count, in its changes and in the knowledge that the hub gains. What it claims to have seen
+   of other origins decides only about rows that it may change anyway.
+2. No dot names two rows, and no timestamp is far ahead of the hub's clock.
+3. A change is an INSERT, UPDATE or DELETE of the hub's row, under the grants and policies of the site's role. It is
+   judged before the merge, so a refused change can neither win nor lose a conflict.
+4. WITH CHECK sees the other rows of the exchange, such as a new parent. It then runs after the merge.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+from itertools import compress, groupby
+from operator import itemgetter, lt, not_
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
+from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.replication.counter_merge import with_own_totals
+from exdbsql.engine.replication.merge_target import MergeTarget
+from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange
+from exdbsql.engine.replication.sites.rights import Right, SiteRights, row_of_key
+from exdbsql.engine.replication.sites.row_checks import checked_keys, row_test
+from exdbsql.engine.txn.constraints import pending_conflict
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.distribution.dot_set import DotSet
+from exdbsql.schema.distribution.hybrid_clock import latest_plausible
+from exdbsql.schema.distribution.knowledge import Knowledge, is_site_filter, site_filter
+from exdbsql.schema.distribution.shipment import Change, ChangeColumns, ScratchMap, TableShipment, columns_of
+from exdbsql.schema.errors import DataError, Error, IntegrityError, NotSupportedError, OperationalError, ProtocolError
+from exdbsql.schema.model.admissions import Admission
+from exdbsql.schema.sqlstate import DATETIME_FIELD_OVERFLOW, PROGRAM_LIMIT_EXCEEDED
+from exdbsql.schema.threads.steps import Steps
+from exdbsql.schema.types.codec import pack, unpack_tuples
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.state import EngineState
+
+MAX_ORIGINS: Final = 10_000
+"""The origins of one site in one table. Each start of the site adds up to two, and every vector keeps them."""
+
+
+class Submission:
+    """One site's shipment of one table. All methods but `check_postponed` need the commit lock."""
+
+    def __init__(
+        self,
+        database: "EngineState",
+        rights: SiteRights,
+        site: Admission,
+        pending: PreparedExchange,
+        store: StoredTable,
+        dots: Dots,
+    ) -> None:
+        self._rights, self._site, self._pending, self._store, self._dots = rights, site, pending, store, dots
+        others = (counter for origin, counter in dots.vector.items() if node_of(origin) != site.node_id)
+        self._latest = latest_plausible(database.clock_us(), max(others, default=0))
+        self._claimed: Knowledge | None = None
+        self._last: dict[int, int] = {}  # by origin, the last counter so far
+        self._postponed: list[tuple[Right, ScratchMap]] = []
+
+    def _is_own(self, origin: int) -> bool:
+        """Whether the site may introduce changes of an origin."""
+        return 0 <= origin < 1 << 63 and (self._site.relays or node_of(origin) == self._site.node_id)
+
+    def limited(self, gain: Knowledge) -> Knowledge:
+        """Return the part of a gain that rules 1 and 2 allow."""
+        bound = {one: min(at, self._latest) for one, at in gain.bound.items() if at > 0 and self._is_own(one)}
+        node, marks = self._site.node_id, {}
+        if (mark := gain.bookmarks.get(node)) and type(mark.epoch) is bytes:
+            marks[node] = mark._replace(vector={one: min(at, mark.vector.get(one, 0)) for one, at in bound.items()})
+        return Knowledge(bound, gain.gaps & DotSet.up_to(bound), bookmarks=marks)
+
+    def screened(self, piece: TableShipment, pending: Sequence[Incoming]) -> TableShipment:
+        """Return a piece with only the site's own new changes. `pending` has all unfinished exchanges of the table."""
+        if piece.row_filter is not None:
+            raise NotSupportedError("a row filter cannot select the rows that a confined site sends")
+        if self._claimed is None:
+            self._claimed = self._accepted(Knowledge.of(piece.vector))
+        changes, known = columns_of(piece.changes), self._dots.knowledge
+        own = set(filter(self._is_own, set(changes.origins)))
+        changes = changes.only(list(map(own.__contains__, changes.origins)))
+        if changes and min(changes.counters) <= max(known.bound.get(origin, 0) for origin in own):
+            received = known.under(None)
+            changes = changes.only([dot not in received for dot in changes.dots()])
+        if changes:
+            changes = replace(changes, keys=checked_keys(self._store, changes.keys, changes.rows))
+            self._check_dots(changes, self._claimed, pending)
+            if self._store.definition.counters:
+                changes = columns_of(self._with_own_totals(changes, self.limited(self._claimed).bound))
+        return replace(piece, vector=self._claimed, changes=changes)
+
+    def _accepted(self, claimed: Knowledge) -> Knowledge:
+        own = {origin: self._latest for origin in (*claimed.bound, *self._dots.vector) if self._is_own(origin)}
+        if len(own) > MAX_ORIGINS and not self._site.relays:
+            raise OperationalError(
+                f"node {self._site.node_id} has changed table {self._store.name} under more than {MAX_ORIGINS} origins",
+                sqlstate=PROGRAM_LIMIT_EXCEEDED,
+                hint="Replace the site with one that has a new node ID.",
+            )
+        filtered = {text if is_site_filter(text) else site_filter(text): one for text, one in claimed.filtered.items()}
+        return replace(
+            claimed, filtered=filtered, due={text: due & DotSet.up_to(own) for text, due in claimed.due.items()}
+        )
+
+    def _check_dots(self, changes: ChangeColumns, claimed: Knowledge, pending: Sequence[Incoming]) -> None:
+        """A sender ships each origin's dots in ascending order, so a repeated one is found without a set of all."""
+        mine = self._pending.incoming[self._store]
+        for origin, run in groupby(zip(changes.origins, changes.counters, changes.keys, strict=True), itemgetter(0)):
+            _, counters, keys = zip(*run, strict=True)
+            edges = (self._last.get(origin, 0), *counters, claimed.bound.get(origin, 0) + 1)
+            self._last[origin] = counters[-1]
+            if not all(map(lt, edges, edges[1:])) or self._names_other_rows(origin, counters, keys):
+                raise ProtocolError(f"received a repeated or unannounced dot for table {self._store.name}")
+            if any(
+                one is not mine and one.gained.bound.get(origin, 0) >= counters[0] > self._dots.vector.get(origin, 0)
+                for one in pending
+            ):
+                raise pending_conflict(self._store, "a row")
+
+    def _names_other_rows(self, origin: int, counters: Sequence[int], keys: Sequence[Key]) -> bool:
+        if counters[0] > self._dots.vector.get(origin, 0):
+            return False
+        shipped = dict(zip(counters, keys, strict=True))
+        blocks = self._dots.storage.blocks_between({origin: counters[0] - 1}, {origin: counters[-1]})
+        return any(block[at] != shipped[at] for _, block in blocks for at in block.keys() & shipped.keys())
+
+    def permitted(self, some: Sequence[Change], target: MergeTarget) -> Sequence[Change]:
+        """Apply rule 3. Return the changes that pass, and refuse the others."""
+        changes = columns_of(some)
+        tests: dict[tuple[str, bool], dict[Key, Row]] = defaultdict(dict)
+        errors = {key: _from_the_future() for key in compress(changes.keys, map(self._latest.__lt__, changes.counters))}
+        for key, row, dot in zip(changes.keys, changes.rows, target.dots_of(changes.keys), strict=True):
+            old = dot and target.row_of(key)
+            if old is not None:
+                tests["DELETE" if row is None else "UPDATE", False][key] = old
+            if row is not None:
+                tests["INSERT" if old is None else "UPDATE", True][key] = row
+            elif old is None and (kind := self._test_of_tombstones()):
+                tests[kind][key] = row_of_key(self._store.definition, key)
+        with self._rights.view(self._site) as view:
+            for (command, is_new), rows in tests.items():
+                right = self._rights.of(self._site, self._store, command, is_new=is_new)
+                if is_new and any(store.distributed for store in right.inputs):
+                    self._postpone(right, rows)
+                else:
+                    errors = _refused(right, view, rows) | errors
+            errors = _violations(self._store, view, zip(changes.keys, changes.rows, strict=True)) | errors
+        self._pending.rejections.refuse(self._site.node_id, self._store, errors)
+        return changes.only([key not in errors for key in changes.keys]) if errors else changes
+
+    def _with_own_totals(self, changes: Sequence[Change], own: Mapping[int, int]) -> list[Change]:
+        """A change from the future is refused, and keeps its totals for a retry."""
+        may_delete = self._rights.of(self._site, self._store, "DELETE").is_granted
+        return [
+            one if one[3] > self._latest else with_own_totals(self._store, one, own, may_delete=may_delete)
+            for one in changes
+        ]
+
+    def _test_of_tombstones(self) -> tuple[str, bool] | None:
+        """A row may come and go between two exchanges. If its key cannot decide, `SiteRights.forbids` does so later."""
+        is_new = not self._rights.of(self._site, self._store, "DELETE").is_granted
+        command = "INSERT" if is_new else "DELETE"
+        right = self._rights.of(self._site, self._store, command, is_new=is_new)
+        return (command, is_new) if right.is_by_key and not any(one.distributed for one in right.inputs) else None
+
+    def _postpone(self, right: Right, rows: dict[Key, Row]) -> None:
+        kept = self._postponed[-1][1] if self._postponed else {}
+        kept = self._pending.new_map() if isinstance(kept, dict) else kept
+        kept.update([(len(self._postponed), pack(list(rows.items())))])
+        self._postponed.append((right, kept))
+
+    def check_postponed(self) -> Steps[None]:
+        """Apply rule 4, without the commit lock."""
+        inputs = {store for right, _ in self._postponed for store in right.inputs}
+        depends = any(store.distributed and store.distributed.conflicts.quarantine.by_dot for store in inputs)
+        with self._rights.view(self._site) as view:
+            for incoming in self._pending.live():
+                for piece in incoming.pieces() if incoming.store in inputs else ():
+                    view.write(incoming.store, piece.writes())
+                    yield len(piece.keys)
+            for number, (right, kept) in enumerate(self._postponed):
+                rows = dict(unpack_tuples(kept.get(number, b"")))
+                self._pending.rejections.refuse(
+                    self._site.node_id, self._store, _refused(right, view, rows), depends=depends
+                )
+                yield len(rows)
+
+
+def _refused(right: Right, view: Transaction, rows: dict[Key, Row]) -> dict[Key, Error]:
+    return {key: right.refusal() for key in compress(rows, map(not_, right.allows(view, list(rows.values()))))}
+
+
+def _violations(store: StoredTable, view: Transaction, items: Iterable[tuple[Key, Any]]) -> dict[Key, Error]:
+    test, errors = row_test(store, view), dict[Key, Error]()
+    for key, row in items:
+        try:
+            if row is not None:
+                test(row)
+        except (DataError, IntegrityError) as error:
+            errors[key] = error.with_traceback(None)
+    return errors
+
+
+def _from_the_future() -> Error:
+    return DataError(
+        "the time of a change is ahead of the hub's clock",
+        sqlstate=DATETIME_FIELD_OVERFLOW,
+        hint="Correct the site's clock. The hub accepts the change when its own clock has reached that time.",
+    )

@@ -1,0 +1,404 @@
+"""Grants and policies decide what a confined site gets and sends, whatever its frames claim."""
+
+from dataclasses import replace
+
+import pytest
+import typed_samples
+from confined_network import ConfinedNetwork
+
+from exdbsql.cluster.exchange import confinement, frames
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.errors import (
+    ClusterError,
+    DataError,
+    Error,
+    IntegrityError,
+    NotSupportedError,
+    ProgrammingError,
+    ProtocolError,
+)
+
+OWN = "shop = current_user"
+LINES = (
+    "CREATE DISTRIBUTED TABLE line (id int PRIMARY KEY, t text REFERENCES t)",
+    "GRANT ALL ON line TO sites",
+    "ALTER TABLE line ENABLE ROW LEVEL SECURITY",
+    "CREATE POLICY own ON line USING (EXISTS (SELECT FROM t WHERE t.id = line.t))",
+)
+QUARANTINE = "ALTER TABLE t SET (on_error = quarantine)"
+NEWEST = "ALTER TABLE t SET (on_conflict = newest)"
+
+
+@pytest.fixture
+def chain():
+    made = []
+
+    def make(*more, key="id", grant="ALL", policy=OWN, **options):
+        statements = (
+            f"CREATE DISTRIBUTED TABLE t (id text, shop text, n int CHECK (n < 100), PRIMARY KEY ({key}))",
+            f"GRANT {grant} ON t TO sites",
+            "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
+            f"CREATE POLICY own ON t USING ({policy})",
+        )
+        made.append(net := ConfinedNetwork(*statements, *more, **options))
+        net.run(0, "INSERT INTO t VALUES ('a', 'site1', 1), ('b', 'site1', 2), ('secret', 'site2', 3)")
+        return net
+
+    yield make
+    for net in made:
+        net.close()
+
+
+def ids(net, node, table="t"):
+    return [one for (one,) in net.run(node, f"SELECT id FROM {table}")]
+
+
+def forge(net, site, change):
+    """Pass each piece that a site sends through `change`."""
+    exchange = net.hosts[site].engine.exchange
+    read = exchange.read_changes
+    exchange.read_changes = lambda *arguments: (change(piece) for piece in read(*arguments))
+
+
+@pytest.mark.parametrize("key", ["id", "shop, id"])
+@pytest.mark.parametrize("is_pushed", [False, True])
+def test_a_site_follows_its_rows_and_hears_of_no_other_key(chain, key, is_pushed):
+    net = chain(key=key)
+    for sql, expected in [
+        ("SELECT 1", ["a", "b"]),
+        ("UPDATE t SET n = n + 1", ["a", "b"]),
+        ("UPDATE t SET shop = 'site2' WHERE id = 'a'", ["b"]),
+        ("DELETE FROM t WHERE id <> 'a'", []),
+        ("UPDATE t SET shop = 'site1'", ["a"]),
+    ]:
+        net.run(0, sql)
+        net.scatter(0, 1, 2) if is_pushed else net.gather(1, 0)
+        net.sweep()
+        assert ids(net, 1) == expected
+        assert net.run(1, "TABLE t") == net.run(0, "SELECT * FROM t WHERE shop = 'site1'")
+    assert "secret" not in repr(net.heard[1])
+    assert any(frame[1] == frames.ASK_KEYS for frame in net.heard[1]) == (key == "id")
+    assert not net.gather(1, 0).travelled
+
+
+def test_a_change_of_a_policy_or_its_inputs_applies_to_old_rows(chain):
+    net = chain(
+        "CREATE TABLE shown (id text)",
+        "GRANT SELECT ON shown TO sites",
+        "CREATE FUNCTION lucky(n int) RETURNS bool IMMUTABLE RETURN n = 1",
+    )
+    for sql, expected, sent in [
+        ("SELECT 1", ["a", "b"], 2),
+        ("ALTER POLICY own ON t USING (lucky(n) OR id IN (TABLE shown))", ["a"], 0),
+        ("INSERT INTO shown VALUES ('secret')", ["a", "secret"], 1),
+        ("CREATE OR REPLACE FUNCTION lucky(n int) RETURNS bool IMMUTABLE RETURN n = 2", ["b", "secret"], 1),
+        ("REVOKE SELECT ON t FROM sites", [], 0),
+    ]:
+        net.everywhere(sql)
+        assert sum(net.gather(1, 0).travelled.values()) == sent
+        assert ids(net, 1) == expected
+
+
+def test_children_follow_their_parents_both_ways(chain):
+    net = chain(*LINES)
+    net.run(
+        1, "INSERT INTO t VALUES ('c', 'site1'), ('gone', 'site1')", "INSERT INTO line VALUES (1, 'c'), (2, 'gone')"
+    )
+    net.run(1, "DELETE FROM line WHERE id = 2", "DELETE FROM t WHERE id = 'gone'")
+    net.hosts[1].do("scatter", ["line", "t"], [0])
+    net.scatter(0, 1, 2)
+    assert [ids(net, node, "line") for node in range(3)] == [[1], [1], []]
+    net.run(0, "UPDATE t SET shop = 'site2' WHERE id = 'c'")
+    net.scatter(0, 1, 2)
+    assert [ids(net, node, "line") for node in range(3)] == [[1], [], [1]]
+    net.evict(2, 0)
+    net.run(0, "UPDATE t SET n = 0 WHERE id = 'a'")
+    assert not net.gather(2, 0).travelled
+
+
+def test_the_policies_of_a_partitioned_table_apply_to_its_partitions(chain):
+    net = chain(
+        "CREATE DISTRIBUTED TABLE p (id int PRIMARY KEY, shop text) PARTITION BY RANGE (id)",
+        "CREATE DISTRIBUTED TABLE leaf (shop text, id int PRIMARY KEY)",
+        "ALTER TABLE p ATTACH PARTITION leaf FOR VALUES FROM (0) TO (10)",
+        "GRANT ALL ON p TO sites",
+        "ALTER TABLE p ENABLE ROW LEVEL SECURITY",
+        f"CREATE POLICY own ON p USING ({OWN})",
+    )
+    net.run(0, "INSERT INTO p VALUES (1, 'site1'), (2, 'site2')")
+    net.hosts[1].do("gather", ["leaf"], [0])
+    assert ids(net, 1, "p") == [1]
+    net.run(1, "INSERT INTO p VALUES (3, 'site2')")
+    with pytest.raises(ProgrammingError, match="row-level security"):
+        net.hosts[1].do("scatter", ["leaf"], [0])
+    forge(net, 1, lambda piece: replace(piece, changes=[(11, ("site1", 11), *one[2:]) for one in piece.changes]))
+    with pytest.raises(IntegrityError, match="partition constraint"):
+        net.hosts[1].do("scatter", ["leaf"], [0])
+
+
+@pytest.mark.parametrize(
+    ("grant", "sql", "words"),
+    [
+        ("ALL", "INSERT INTO t VALUES ('c', 'site2')", "new row violates"),
+        ("ALL", "UPDATE t SET shop = 'site2' WHERE id = 'a'", "new row violates"),
+        ("ALL", "INSERT INTO t VALUES ('secret', 'site1')", "target row violates"),
+        ("SELECT, INSERT", "UPDATE t SET n = 0 WHERE id = 'a'", "permission denied"),
+        ("SELECT, INSERT", "DELETE FROM t WHERE id = 'a'", "permission denied"),
+    ],
+)
+def test_a_forbidden_change_fails_the_exchange_or_waits_in_the_quarantine(chain, grant, sql, words):
+    net = chain(grant=grant)
+    before = net.run(0, "TABLE t")
+    net.gather(1, 0)
+    net.run(1, sql, "INSERT INTO t VALUES ('z', 'site1', 0)")
+    with pytest.raises(ProgrammingError, match=words):
+        net.scatter(1, 0, keep="source")
+    assert net.run(0, "TABLE t") == before
+    net.everywhere(QUARANTINE)
+    net.gather(0, 1)
+    assert net.hosts[0].do("resolve_quarantined", {"t": None}, None, keep="source").kept == {"t": 1}
+    assert net.run(0, "TABLE t") == [*before, ("z", "site1", 0)]
+    assert net.run(0, "SELECT node, sqlstate FROM exdb_quarantine") == [(1, "42501")]
+    net.hosts[0].do("resolve_quarantined", {"t": None}, None, keep="discard")
+    net.gather(1, 0)
+    assert net.run(1, "TABLE t") == net.run(0, "SELECT * FROM t WHERE shop = 'site1'")
+
+
+def test_a_refused_change_does_not_hold_back_the_owner_of_its_row(chain):
+    net = chain(QUARANTINE)
+    net.gather(2, 0)
+    net.run(1, "INSERT INTO t VALUES ('secret', 'site1')")
+    net.run(2, "UPDATE t SET n = 9")
+    net.gather(0, 1, 2)
+    assert net.run(0, "SELECT shop, n FROM t WHERE id = 'secret'") == [("site2", 9)]
+
+
+@pytest.mark.parametrize("order", [(1, 2), (2, 1)])
+def test_a_false_vector_suppresses_no_change(chain, order):
+    net = chain()
+    net.run(2, "INSERT INTO t VALUES ('c', 'site2')")
+    claimed, other = Knowledge({host.engine.origin: 50 for host in net.hosts.values()}), net.hosts[2].engine.origin
+    changes = [(None, [], -1, 0), ("c", None, other, 2)]
+    forge(net, 1, lambda piece: replace(piece, vector=claimed, changes=changes))
+    net.gather(0, *order)
+    net.run(2, "INSERT INTO t VALUES ('d', 'site2')")
+    net.scatter(2, 0)
+    assert ids(net, 0) == ["a", "b", "c", "d", "secret"]
+
+
+def test_a_clock_far_ahead_does_not_reach_the_hub(chain):
+    net = chain(NEWEST)
+    hub, site = net.hosts[0].engine, net.hosts[1].engine
+    net.run(1, "INSERT INTO t VALUES ('c', 'site1')")
+    later = hub.clock_us() + 10**12
+    site.clock_us = lambda: later
+    net.run(1, "INSERT INTO t VALUES ('d', 'site1')")
+    with pytest.raises(DataError, match="ahead of the hub's clock"):
+        net.scatter(1, 0)
+    net.everywhere(QUARANTINE)
+    net.scatter(1, 0)
+    net.hosts[0].do("resolve_quarantined", {"t": None}, None, keep="discard")
+    assert ids(net, 0) == ["a", "b", "c", "secret"]
+    assert hub.tables["t"].distributed.highest < later - 10**11
+    hub.clock_us = site.clock_us
+    net.scatter(1, 0)
+    assert "d" in ids(net, 0)
+
+
+@pytest.mark.parametrize("deletes", [False, True])
+@pytest.mark.parametrize("first", [0, 10])
+@pytest.mark.parametrize("parameter", ["on_conflict = newest", "on_conflict = error"])
+def test_a_voter_that_lacks_a_row_is_no_way_around_its_policy(chain, deletes, first, parameter):
+    net = chain(f"ALTER TABLE t SET ({parameter})", voters=(0, 10))
+    net.run(1, "INSERT INTO t VALUES ('secret', 'site1', 9)", f"DELETE FROM t WHERE {deletes}")
+    net.scatter(1, 10)
+    net.gather(first, 10 - first)
+    net.gather(10 - first, first)
+    assert net.run(0, "TABLE t")[2] == net.run(10, "TABLE t")[2] == ("secret", "site2", 3)
+
+
+def test_a_lagging_voter_does_not_return_what_the_site_has_replaced_and_evicted(chain):
+    net = chain(voters=(0, 10))
+    net.scatter(0, 1, 10)
+    net.run(1, "UPDATE t SET n = 9 WHERE id = 'a'", "DELETE FROM t WHERE id = 'b'")
+    net.scatter(1, 0)
+    net.evict(1, 0)
+    net.gather(1, 10)
+    assert ids(net, 1) == []
+
+
+def test_a_site_resolves_no_conflict_between_voters(chain):
+    net = chain(grant="SELECT", voters=(0, 10))
+    net.run(10, "INSERT INTO t VALUES ('a', 'site1', 7)")
+    net.gather(1, 0, 10)
+    net.scatter(1, 0, 10)
+    net.gather(0, 10, keep="target")
+    net.gather(1, 0)
+    assert net.run(1, "SELECT n FROM t") == [(1,), (2,)]
+
+
+def test_a_site_that_may_not_write_can_give_up_its_change(chain):
+    net = chain(grant="SELECT")
+    net.gather(1, 0)
+    net.run(1, "UPDATE t SET n = 8")
+    net.run(0, "UPDATE t SET n = 9")
+    net.gather(1, 0, keep="source")
+    assert not net.scatter(1, 0).taken
+    assert net.run(1, "SELECT DISTINCT n FROM t") == [(9,)]
+
+
+def test_only_a_relay_brings_the_changes_of_other_nodes(chain):
+    net = chain(voters=(0, 10))
+    net.gather(1, 0)
+    net.scatter(1, 10)
+    assert ids(net, 10) == []
+    net.admit(1, relays=True)
+    net.scatter(1, 10)
+    assert ids(net, 10) == ["a", "b"]
+
+
+@pytest.mark.parametrize(
+    ("rows", "words"),
+    [
+        ([("c", "site1", "1")], "does not fit"),
+        ([("c", "site1", 1 << 40)], "does not fit"),
+        ([("c", "site1")], "does not fit"),
+        ([(None, "site1", 1)], "does not fit"),
+        ([("c", "site1", 100)], "check constraint"),
+        ([("secret", "site1", 1)], "target row"),
+        ([("c", "site1", 1), ("d", "site1", 1)], "repeated or unannounced dot"),
+    ],
+)
+def test_the_hub_checks_what_the_site_should_have(chain, rows, words):
+    net = chain()
+    net.run(1, "INSERT INTO t VALUES ('c', 'site1')")
+    forge(net, 1, lambda piece: replace(piece, changes=[("c", row, *piece.changes[0][2:]) for row in rows]))
+    with pytest.raises(Error, match=words):
+        net.scatter(1, 0)
+    assert ids(net, 0) == ["a", "b", "secret"]
+
+
+def test_checks_and_generated_columns_can_call_functions(chain):
+    net = chain(
+        "CREATE FUNCTION twice(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 2 * n; END'",
+        "CREATE DISTRIBUTED TABLE u (id int CHECK (twice(id) < 9), d int GENERATED ALWAYS AS (twice(id)) STORED)",
+        "GRANT INSERT ON u TO sites",
+    )
+    net.run(1, "INSERT INTO u VALUES (1)")
+    net.scatter(1, 0)
+    assert net.run(0, "TABLE u") == [(1, 2)]
+    net.run(1, "INSERT INTO u VALUES (2)")
+    forge(net, 1, lambda piece: replace(piece, changes=[(one[0], (2, 5), *one[2:]) for one in piece.changes]))
+    with pytest.raises(DataError, match="generated column"):
+        net.scatter(1, 0)
+
+
+@pytest.mark.slow
+def test_values_of_all_types_pass_the_checks(chain):
+    net = chain(sites=(1,))
+    for con in net.connections.values():
+        typed_samples.create(con, "DISTRIBUTED", with_copies=False)
+    columns = "r real, n numeric(5, 2), c char(4), b bpchar, j json, jb jsonb, i interval, at timestamptz, u uuid, q tsquery[]"
+    net.everywhere(
+        f"CREATE DISTRIBUTED TABLE u ({columns}, PRIMARY KEY (r, n, c))",
+        "GRANT ALL ON ALL TABLES IN SCHEMA public TO sites",
+    )
+    values = "'a', 'b ', '{\"a\":  1}', '\"x\"', '1 mon -2 s', 'infinity', gen_random_uuid(), '{\"a & (b & c)\"}'"
+    net.run(1, f"INSERT INTO u VALUES ('NaN', 'NaN', {values}), (0.1, 1.5, {values})")
+    net.scatter(1, 0)
+    assert net.run(0, "SELECT u::text FROM u") == net.run(1, "SELECT u::text FROM u")
+    net.gather(1, 0)
+    net.run(1, "DELETE FROM u", *(f"DELETE FROM t_{name}" for name in [*typed_samples.NAMES, "row"]))
+    net.scatter(1, 0)
+    assert not any([*typed_samples.texts(net.connections[0]).values(), net.run(0, "TABLE u")])
+
+
+def test_a_policy_that_fails_for_a_row_hides_only_that_row(chain):
+    net = chain(policy="CASE WHEN n = 3 THEN id::int > 0 ELSE true END")
+    net.gather(1, 0)
+    assert ids(net, 1) == ["a", "b"]
+    net.everywhere("ALTER POLICY own ON t USING (shop = current_setting('app.shop'))")
+    with pytest.raises(NotSupportedError, match="needs a session"):
+        net.gather(1, 0)
+
+
+def test_a_site_narrows_its_rows_only_with_a_cheap_filter(chain):
+    net = chain()
+    net.gather(1, 0, where="n IN (2, 3, -1) AND id <> 'x' AND n < 5.5")
+    assert ids(net, 1) == ["b"]
+    with pytest.raises(NotSupportedError, match="only compare columns"):
+        net.gather(1, 0, where="repeat(id, n) = ''")
+    with pytest.raises(NotSupportedError, match="cannot select the rows"):
+        net.gather(0, 1, where="n = 1")
+
+
+def test_a_site_confirms_no_eviction(chain):
+    with pytest.raises(ProgrammingError, match="confined site"):
+        chain().evict(0, 1)
+
+
+STEPS = {
+    **dict.fromkeys(["ASK_VECTORS", "CONFIRM", "WANT", "CANCEL"], "own"),
+    **dict.fromkeys(["VECTORS", "PREPARED", "FAILED", "FINISHED", "LOST", "PROGRESS"], "asked"),
+    **dict.fromkeys(["SHIPMENT", "SHIPPED", "KEYS"], "own asked"),
+    "ASK_KEYS": "",
+}
+
+
+def test_each_step_has_a_verdict_for_a_confined_sender():
+    admits = confinement.Confinement(0, None, None).admits
+    cases = {"own": ("1-a-1", False), "asked": ("0-a-1", True), "foreign": ("12-a-1", False)}
+    steps = {name: vars(frames)[name] for name in frames.__annotations__ if type(vars(frames)[name]) is int}
+    assert {
+        name: " ".join(one for one in cases if admits(1, step, *cases[one])) for name, step in steps.items()
+    } == STEPS
+
+
+def test_a_withheld_verdict_frees_the_rows_and_makes_the_site_wait(chain):
+    net = chain()
+    net.gather(1, 0)
+    net.run(1, "UPDATE t SET n = 9")
+    net.hosts[1].propose_verdict = lambda *arguments: None
+    net.hosts[1].begin("scatter", None, [0])
+    net.settle()
+    net.tick(0, 75)
+    net.settle()
+    net.run(0, "UPDATE t SET n = 9")
+    del net.hosts[1].propose_verdict
+    with pytest.raises(ClusterError, match="left exchanges unfinished"):
+        net.scatter(1, 0)
+    net.tick(0, 100)
+    net.scatter(1, 0)
+
+
+def test_reports_of_progress_do_not_prolong_an_exchange(chain):
+    net = chain()
+    results = net.hosts[0].begin("gather", None, [1])
+    name = net.frames[0, 1].popleft()[2]
+    for _ in range(7):
+        net.tick(0, 100)
+        net.hosts[0].coordinator.received(1, frames.frame(frames.PROGRESS, name, 0, 0, 5))
+    assert list(map(type, results)) == [ClusterError]
+
+
+def test_unfinished_requests_are_few_and_end(chain):
+    net = chain()
+    hub, known = net.hosts[0].coordinator, frames.vectors_to_wire({"t": {1: 1}})
+    for number in range(confinement.MAX_OPERATIONS + 1):
+        hub.received(1, frames.frame(frames.WANT, f"1-{number}", known))
+    assert [one[1] for one in net.frames[0, 1]] == [frames.ASK_KEYS] * confinement.MAX_OPERATIONS + [frames.FAILED]
+    with pytest.raises(ProtocolError, match="begun twice"):
+        hub.received(1, frames.frame(frames.WANT, "1-0", known))
+    net.tick(0, confinement.FIRST_TICKS)
+    assert not hub.tasks
+
+
+def test_wide_rows_are_sent_in_smaller_frames(chain, monkeypatch):
+    monkeypatch.setattr(confinement, "MAX_PIECE_BYTES", 500)
+    net = chain()
+    net.run(1, "INSERT INTO t SELECT repeat(i::text, 100), 'site1' FROM generate_series(1, 9) i")
+    assert net.scatter(1, 0).taken == {("t", 1, 0): 9}
+    assert max(len(frame[5]) for frame in net.heard[0] if frame[1] == frames.SHIPMENT) <= 500
+    net.run(1, "INSERT INTO t VALUES (repeat('x', 500), 'site1')")
+    with pytest.raises(Error, match="cannot send a row of more"):
+        net.scatter(1, 0)
