@@ -11,7 +11,6 @@ from time import time
 from typing import Final, NamedTuple
 
 from exdbsql.engine.mvcc.base.atomic import copy_of
-from exdbsql.monitoring.query_text import normalize
 from exdbsql.schema.threads.locks import new_reentrant_lock
 
 MAX_SHAPES: Final = 5000
@@ -110,9 +109,8 @@ class StatementStatistics:
         """A copy of the entries."""
         return copy_of(self._entries)
 
-    def usage_of(self, role_id: int, database: str, sql: str) -> Usage:
-        """Find or add the entry of a statement."""
-        query_id, query = normalize(sql)
+    def usage_of(self, role_id: int, database: str, query_id: int, query: str) -> Usage:
+        """Find or add the entry of a normalized statement."""
         key = ShapeKey(role_id, database, query_id)
         with self._lock:
             entries = self._entries

@@ -109,8 +109,8 @@ class SessionPlans:
             self.choose_catalog()
 
     def follow_path(self) -> None:
-        """Apply the settings `search_path` and `row_security`."""
-        schemas = split_identifiers(self._settings.get("search_path"), ",")
+        """Apply the settings `search_path` and `row_security`. Paths that differ only in repetitions share plans."""
+        schemas = tuple(dict.fromkeys(split_identifiers(self._settings.get("search_path"), ",")))
         row_security = self._settings.get("row_security") == "on"
         if schemas != self.path.schemas or row_security != self.path.row_security:
             self.use_path(self.path._replace(schemas=schemas, row_security=row_security))

@@ -12,11 +12,12 @@ from exdbsql.commands.configuration.setting_definitions import LOG_DURATION, mil
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.common.result import Answer
-from exdbsql.monitoring.query_text import for_log
+from exdbsql.monitoring.query_text import MAX_LENGTH, for_log, normalize
 from exdbsql.monitoring.statements import CREDIT, FAST_S, NO_USAGE, TIMED_FIRST, Usage
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.monitoring.status_types import SlowStatement
 from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.session.plans import SessionPlans
 from exdbsql.session.transactions.consistency import Consistency
 from exdbsql.session.transactions.transaction_block import TransactionBlock
@@ -27,6 +28,8 @@ SLOW_S: Final = 1.0
 _TRANSACTION_CONTROL: Final = frozenset(("BEGIN", "START TRANSACTION", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE"))
 _KEPT_UTILITIES: Final = 32
 _SHORT_TEXT: Final = 200
+_normalize_planned: Final = text_cache(1000)(normalize)
+"""Each plan looks up its statistics again after DDL."""
 
 
 class StatementTimer:
@@ -166,7 +169,7 @@ class StatementTimer:
     def _usage_of_plan(self, planned: PlannedStatement, sql: str) -> Usage:
         usage = planned.shared_usage[0]
         if usage.is_removed:
-            usage = planned.shared_usage[0] = self._look_up(sql)
+            usage = planned.shared_usage[0] = self._look_up(*_normalize_planned(sql[:MAX_LENGTH]))
         planned.usage = usage
         return usage
 
@@ -174,15 +177,15 @@ class StatementTimer:
         key = self._settings.current_user, sql
         usage = self._utilities.get(key, NO_USAGE)
         if usage.is_removed:
-            usage = self._look_up(sql)
+            usage = self._look_up(*normalize(sql))
             if len(self._utilities) >= _KEPT_UTILITIES:
                 self._utilities.clear()
             if len(sql) <= _SHORT_TEXT and "password" not in sql.lower():
                 self._utilities[key] = usage
         return usage
 
-    def _look_up(self, sql: str) -> Usage:
-        return self._statistics.statements.usage_of(self._role_id(), self._plans.path.database, sql)
+    def _look_up(self, query_id: int, query: str) -> Usage:
+        return self._statistics.statements.usage_of(self._role_id(), self._plans.path.database, query_id, query)
 
     def _role_id(self) -> int:
         role = self._plans.catalog.dictionary.access.roles.get(self._settings.current_user)

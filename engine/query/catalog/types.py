@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import cache
 from typing import Any, Final
 
 from exdbsql.engine.query.catalog import oids, roles
@@ -103,7 +104,16 @@ def type_row(source: CatalogSource, oid: int) -> dict[str, Any]:
 
 
 def _source_of(source: CatalogSource, oid: int) -> CatalogSource:
-    return (source.system() if oid in system_row_types() or oid in STANDARD_DOMAIN_NAMES else source).about(oid)
+    """The source of the system relations also has the core types, and outlives DDL."""
+    system = source.system()
+    if oid in _core_oids():
+        return system.exactly(frozenset(), oid)
+    return (system if oid in system_row_types() or oid in STANDARD_DOMAIN_NAMES else source).about(oid)
+
+
+@cache
+def _core_oids() -> set[int]:
+    return {oid for t in TYPES.of(None) for oid in (t.oid, t.array_oid) if oid}
 
 
 def _rows_by_oid(source: CatalogSource) -> dict[int, dict[str, Any]]:
@@ -120,7 +130,7 @@ def type_name(source: CatalogSource, oid: int) -> str | None:
         return source.once(_shown_relation, relation) + "[]" * (oid == relation.oids[2])
     if (domain := STANDARD_DOMAIN_NAMES.get(oid)) is not None:
         return source.names.qualified(domain) + "[]" * (oid == STANDARD_DOMAIN_OIDS[domain][1])
-    return source.about(oid).once(_type_names).get(oid)
+    return _source_of(source, oid).once(_type_names).get(oid)
 
 
 def _shown_relation(source: CatalogSource, relation: SystemRelation) -> str:

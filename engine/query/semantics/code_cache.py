@@ -22,7 +22,9 @@ class CodeCache:
     def get(self, key: Hashable, names: Names, compiled: Callable[[], T]) -> T:
         """The result of `compiled`, which must depend only on the key and on what it looks up in `names`."""
         key = key, names.path, date_style.current.get()
-        states = NameStates(Definitions(names.dictionary, {}), names)
+        states: NameStates | None = names.dictionary.cache.get(NameStates)
+        if states is None or states.names.path != names.path:
+            states = names.dictionary.cache[NameStates] = NameStates(Definitions(names.dictionary, {}), names)
         entry: tuple[PlanDependencies, T] | None = self._entries.get(key)
         if entry is None or not entry[0].hold(states.definitions, states):
             with recorded_names() as needed:

@@ -104,7 +104,7 @@ def test_statement_statistics_bound_their_text(monkeypatch):
     monkeypatch.setattr(statements, "MAX_TEXT_BYTES", 100_000)
     statistics = statements.StatementStatistics()
     for n in range(100):
-        statistics.usage_of(1, "", f"SELECT c{n} /* {LONG[:4000]} */")
+        statistics.usage_of(1, "", n, f"SELECT c{n} /* {LONG[:4000]} */")
     assert 20 <= len(statistics.entries()) <= 26
 
 

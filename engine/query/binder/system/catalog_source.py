@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from typing import Final
 
 from exdbsql.engine.query.binder.printing.deparse import ARGUMENTS_ID, deparse
@@ -64,7 +64,10 @@ class BoundSource(CatalogSource):
     def __init__(self, names: Names) -> None:
         super().__init__(names)
         self._columns: dict[str, tuple[Column, ...]] = {}
-        self._updatability = Updatability(self.dictionary)
+
+    @cached_property
+    def _updatability(self) -> Updatability:
+        return Updatability(self.dictionary)
 
     def system(self, database: str = "") -> CatalogSource:
         return _system_source(database, not database or self.access.is_member(self.role, SUPERUSER, inherited=True))

@@ -32,13 +32,15 @@ def mentions_versions(dictionary: Dictionary, text: str) -> bool:
 
 def version_words(dictionary: Dictionary) -> set[str]:
     """``xmin``, and the names of the views and routines that may read it. Only bodies with one of these are bound."""
-    if version_words not in dictionary.cache:
+    found: set[str]
+    views, routines, found = dictionary.shared_cache.get("version words", (None, None, set()))
+    if views is not dictionary.views or routines is not dictionary.routines:
         texts = [(name, view.query) for name, view in dictionary.views.items()]
         texts += [(name, one.body) for name, overloads in dictionary.routines.items() for one in overloads]
         words, texts = ["xmin"], [(name, text.lower()) for name, text in texts]
         for word in words:
             users = (name for name, text in texts if word in text and word in WORD.findall(text))
             words += {one for name in users for one in WORD.findall(bare_name(name).lower())} - set(words)
-        dictionary.cache[version_words] = set(words)
-    found: set[str] = dictionary.cache[version_words]
+        found = set(words)
+        dictionary.shared_cache["version words"] = dictionary.views, dictionary.routines, found
     return found
