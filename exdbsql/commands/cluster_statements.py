@@ -14,94 +14,9 @@
     ALTER CLUSTER FORCE RECOVERY                  continue from this node's data after losing the others
 """
 
-import re
-
 from exdbsql.commands.context import CommandSession
+from exdbsql.commands.syntax.cluster_syntax import AlterCluster
 from exdbsql.common.result import Answer, Shape
-from exdbsql.schema.lexer.tokens import TokenKind
-from exdbsql.schema.model.admissions import Admission
-from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.types.utility_reader import UtilityReader
-
-DETACH = "DETACH"
-ATTACH = "ATTACH"
-JOIN = "JOIN"
-STOP = "STOP"
-UPGRADE = "UPGRADE"
-FORCE_RECOVERY = "FORCE RECOVERY"
-REMOVE_NODE = "REMOVE NODE"
-ADMIT_SITE = "ADMIT SITE"
-SET_RANK = "NODE RANK"
-
-
-@lazy_dataclass(frozen=True)
-class AlterCluster:
-    """ALTER CLUSTER; `discard` goes with ATTACH and JOIN, `node` and `rank` with changes of members."""
-
-    action: str
-    discard: bool = False
-    node: int = 0
-    rank: int = 0
-    cluster_id: int = 0
-    admission: Admission | None = None
-
-
-def read_alter_cluster(reader: UtilityReader) -> AlterCluster:
-    """The statement behind its first two words.
-
-    Raises:
-        ProgrammingError: something else follows (42601).
-    """
-    if reader.accept("detach"):
-        return AlterCluster(DETACH)
-    if reader.accept("attach"):
-        return AlterCluster(ATTACH, reader.accept("discard", "local", "changes"))
-    if reader.accept("join"):
-        cluster_id = _read_cluster_id(reader)
-        return AlterCluster(JOIN, reader.accept("discard", "local", "changes"), cluster_id=cluster_id)
-    if reader.accept("stop"):
-        return AlterCluster(STOP)
-    if reader.accept("upgrade"):
-        return AlterCluster(UPGRADE)
-    if reader.accept("force", "recovery"):
-        return AlterCluster(FORCE_RECOVERY)
-    if reader.accept("remove", "node"):
-        return AlterCluster(REMOVE_NODE, node=reader.integer("a node id"))
-    if reader.accept("admit", "site"):
-        return AlterCluster(ADMIT_SITE, admission=_read_admission(reader))
-    if reader.accept("node"):
-        node = reader.integer("a node id")
-        reader.expect("rank")
-        return AlterCluster(SET_RANK, node=node, rank=reader.integer("a rank"))
-    raise reader.error(
-        expected="DETACH, ATTACH [DISCARD LOCAL CHANGES], JOIN, STOP, ADMIT SITE, REMOVE NODE, NODE id RANK, UPGRADE "
-        "or FORCE RECOVERY"
-    )
-
-
-def _read_admission(reader: UtilityReader) -> Admission:
-    node_id, key = reader.integer("a node id"), ""
-    reader.expect("as")
-    role = reader.name("a role name")
-    if reader.accept("key"):
-        if (token := reader.token()) is None or token.kind is not TokenKind.STRING or not token.value:
-            raise reader.error(expected="a public key in quotes")
-        key = reader.take().value
-    logins: list[str] = []
-    if reader.accept("logins"):
-        reader.expect("(")
-        while not logins or reader.accept(","):
-            logins.append(reader.name("a role name"))
-        reader.expect(")")
-    return Admission(node_id, key, role, tuple(dict.fromkeys(logins)), reader.accept("relay"))
-
-
-def _read_cluster_id(reader: UtilityReader) -> int:
-    token = reader.token()
-    if token is None or token.kind is not TokenKind.STRING or not re.fullmatch("[0-9a-fA-F]{16}", token.value):
-        raise reader.error(expected="a cluster id of 16 digits in quotes, as SHOW CLUSTER prints it")
-    return int(reader.take().value, 16)
-
 
 _SHAPE = Shape("ALTER CLUSTER")
 

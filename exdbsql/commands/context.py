@@ -12,11 +12,10 @@ if TYPE_CHECKING:
     from exdbsql.backup.source import BackupSource
     from exdbsql.commands.cluster_calls import NodeCalls
     from exdbsql.commands.configuration.settings import Settings
-    from exdbsql.commands.copy.copy_in import CopyIn
-    from exdbsql.commands.declared_cursors import OpenCursor
+    from exdbsql.commands.open_cursor import OpenCursor
     from exdbsql.commands.planning.statement_cache import PlannedStatement, StatementCache
-    from exdbsql.commands.prepared import Prepare
     from exdbsql.commands.syntax.control import Modes
+    from exdbsql.commands.syntax.prepared_syntax import Prepare
     from exdbsql.common.result import Answer, Parameters
     from exdbsql.engine.database import Database as Engine
     from exdbsql.engine.mvcc.tables.catalog import Catalog
@@ -158,7 +157,6 @@ class CommandSession(Protocol):
     settings: Settings
     prepared: dict[str, Prepare]
     skipped_roles: set[str]
-    copying: CopyIn | None
     may_use_files: bool
     history_bytes: int | None
 

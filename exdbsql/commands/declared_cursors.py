@@ -10,17 +10,20 @@ COMMIT stores its remaining rows if they are computed on demand, or if an error 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import field
 from functools import partial
-from operator import itemgetter
-from time import time
-from typing import Any, Final
+from typing import Any
 
 from exdbsql.commands.context import CommandSession
-from exdbsql.commands.cursor_keys import KeyChanges, KeyedQuery, keyed_query
+from exdbsql.commands.cursor_keys import KeyedQuery, keyed_query
+from exdbsql.commands.open_cursor import OpenCursor
 from exdbsql.commands.result_rows import FilePages, ResultRows
-from exdbsql.common.result import Answer, Parameters, Row, Shape
+from exdbsql.commands.syntax.cursor_syntax import (
+    ALL,
+    Close,
+    Declare,
+    Fetch,
+)
+from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.query.functions.output_forms import has_output_form, with_names_of_oids
 from exdbsql.engine.query.runtime.spilling.work_area import work_area_in
 from exdbsql.engine.txn.transaction import Transaction
@@ -28,170 +31,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.statements import first_keywords
-from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.syntax.reader import END
-from exdbsql.schema.types.utility_reader import UtilityReader
 from exdbsql.schema.values.object_names import with_names
-
-ALL: Final = 2**62
-
-
-@lazy_dataclass(frozen=True)
-class Declare:
-    """DECLARE name CURSOR FOR query. `text` is the whole statement. `scroll` is None without that option."""
-
-    name: str
-    query: str
-    scroll: bool | None
-    hold: bool
-    is_binary: bool
-    text: str
-    parameters: Parameters = field(default=None, repr=False)
-
-
-@lazy_dataclass(frozen=True)
-class Fetch:
-    """FETCH, or MOVE where `rows` is False.
-
-    Attributes:
-        how: "forward" and "backward" by a count, "absolute" and "relative" to a position.
-    """
-
-    name: str
-    how: str
-    count: int
-    rows: bool = True
-
-
-@lazy_dataclass(frozen=True)
-class Close:
-    """CLOSE name; None is ALL."""
-
-    name: str | None
-
-
-@lazy_dataclass(eq=False)
-class OpenCursor:
-    """An open SQL cursor.
-
-    Attributes:
-        text: the statement that opened it.
-        backward: whether it can move backward.
-        hold: whether the cursor was declared WITH HOLD.
-        held: whether the cursor has outlived its transaction.
-        is_binary: whether FETCH sends binary values in a simple query of PostgreSQL's protocol.
-        position: 0 before the first row; the row count plus 1 after the last.
-        opened_at: seconds since the epoch.
-        parameter_bytes: the size of the values of a Bind message.
-        keys: see `KeyedQuery`. The rows may have more columns than `shape`. None for a portal of Bind.
-        key_changes: set if it has `keys`.
-        key_changed_at: the last position at which WHERE CURRENT OF has assigned a key column.
-    """
-
-    text: str
-    shape: Shape
-    rows: ResultRows = field(default_factory=lambda: ResultRows([]))
-    backward: bool = False
-    hold: bool = False
-    held: bool = False
-    is_binary: bool = False
-    position: int = 0
-    opened_at: float = field(default_factory=time)
-    parameter_bytes: int = 0
-    keys: Mapping[int, list[int]] | None = None
-    key_changes: KeyChanges | None = None
-    key_changed_at: int = 0
-
-    def shown(self, rows: list[Row]) -> list[Row]:
-        """The rows without their hidden keys."""
-        width = len(self.shape.columns or ())
-        return list(map(itemgetter(slice(width)), rows)) if self.keys and rows and len(rows[0]) > width else rows
-
-    def result(self, session: CommandSession) -> ResultRows:
-        """The result of the query."""
-        return self.rows
-
-
-def read_declare(reader: UtilityReader) -> Declare:
-    """What follows DECLARE."""
-    name = reader.name("the name of a cursor")
-    options = set()
-    while not reader.accept("cursor"):
-        if reader.accept("no", "scroll"):
-            options.add("no scroll")
-        elif option := reader.accept_one_of("binary", "scroll", "insensitive", "asensitive"):
-            options.add(option)
-        else:
-            raise reader.error(expected="CURSOR")
-    for one, other in (("scroll", "no scroll"), ("asensitive", "insensitive")):
-        if {one, other} <= options:
-            raise ProgrammingError(
-                f"cannot specify both {one.upper()} and {other.upper()}", sqlstate=states.INVALID_CURSOR_DEFINITION
-            )
-    hold = reader.accept("with", "hold")
-    if not hold:
-        reader.accept("without", "hold")
-    reader.expect("for")
-    start = reader.start
-    if reader.key == END:
-        raise reader.error(expected="a query")
-    while reader.key != END:
-        reader.take()
-    query = reader.slice(start, reader.end)
-    scroll = "scroll" in options if options & {"scroll", "no scroll"} else None
-    return Declare(name, query, scroll, hold, "binary" in options, reader.text)
-
-
-def read_fetch(reader: UtilityReader) -> Fetch:
-    """What follows FETCH."""
-    how, count = _direction(reader)
-    reader.accept_one_of("from", "in")
-    return Fetch(reader.name("the name of a cursor"), how, count)
-
-
-def read_move(reader: UtilityReader) -> Fetch:
-    """What follows MOVE."""
-    found = read_fetch(reader)
-    return Fetch(found.name, found.how, found.count, rows=False)
-
-
-def read_close(reader: UtilityReader) -> Close:
-    """What follows CLOSE."""
-    return Close(None) if reader.accept("all") else Close(reader.name("the name of a cursor or ALL"))
-
-
-_PLACES: Final = {
-    "next": ("forward", 1),
-    "prior": ("backward", 1),
-    "first": ("absolute", 1),
-    "last": ("absolute", -1),
-    "all": ("forward", ALL),
-}
-
-
-def _direction(reader: UtilityReader) -> tuple[str, int]:
-    following = reader.token(1)
-    alone = following is None or following.is_symbol(";")
-    if alone:  # FETCH name
-        return "forward", 1
-    if place := reader.accept_one_of(*_PLACES):
-        return _PLACES[place]
-    if kind := reader.accept_one_of("absolute", "relative"):
-        return kind, reader.integer("a number")
-    if kind := reader.accept_one_of("forward", "backward"):
-        if reader.accept("all"):
-            return kind, ALL
-        return turned(kind, reader.integer("a number")) if reader.next_is_number() else (kind, 1)
-    if reader.next_is_number():
-        return turned("forward", reader.integer("a number"))
-    return "forward", 1
-
-
-def turned(how: str, count: int) -> tuple[str, int]:
-    """The direction and count of FORWARD or BACKWARD, with a count that is not negative."""
-    if count >= 0:
-        return how, count
-    return ("backward" if how == "forward" else "forward"), -count
 
 
 def run_cursor(session: CommandSession, statement: Declare | Fetch | Close) -> Answer:
@@ -315,7 +155,7 @@ def current_key(
 
 
 def _fetch(session: CommandSession, cursor: OpenCursor, statement: Fetch) -> Answer:
-    result = cursor.result(session)
+    result = cursor.result(session.open_query)
     if not cursor.backward and _goes_back(statement, cursor.position, len(result)):
         raise OperationalError(
             "cursor can only scan forward",

@@ -5,9 +5,7 @@ They end transactions, change settings, and inspect or repair the cluster. None 
 
 from typing import Final
 
-from exdbsql.commands.cluster_statements import AlterCluster
-from exdbsql.commands.declared_cursors import Close
-from exdbsql.commands.prepared import Deallocate
+from exdbsql.commands.syntax.cluster_syntax import AlterCluster
 from exdbsql.commands.syntax.control import (
     Begin,
     Commit,
@@ -21,6 +19,8 @@ from exdbsql.commands.syntax.control import (
     Show,
     parse_control,
 )
+from exdbsql.commands.syntax.cursor_syntax import Close
+from exdbsql.commands.syntax.prepared_syntax import Deallocate
 from exdbsql.schema.errors import Error
 
 _INDEPENDENT: Final = (

@@ -8,135 +8,28 @@ session.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import field, replace
+from dataclasses import replace
 from itertools import zip_longest
 from time import time
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.placeholders import placeholder_number, with_casts
+from exdbsql.commands.syntax.prepared_syntax import (
+    Deallocate,
+    Execute,
+    Prepare,
+    read_execute,
+)
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.query.functions.conversions import can_assign
-from exdbsql.engine.query.parser.explain_options import read_explain
 from exdbsql.monitoring.query_text import ParameterValues
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.tokens import scan, tokenize
-from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.parse import is_utility
-from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.sql_types import REAL, TEXT, SqlType, array_of
-from exdbsql.schema.types.type_names import is_built_in, read_array_suffix, read_type
 from exdbsql.schema.types.utility_reader import UtilityReader
-
-
-@lazy_dataclass(frozen=True)
-class Prepare:
-    """PREPARE name (types) AS text.
-
-    Attributes:
-        source: the whole statement.
-        parameter_types: the declared and inferred types, once the statement is prepared.
-        prepared_at: seconds since the epoch.
-    """
-
-    name: str
-    types: tuple[str, ...]
-    text: str
-    source: str = field(default="", kw_only=True, compare=False)
-    parameter_types: tuple[str, ...] = field(default=(), kw_only=True)
-    prepared_at: float = field(default_factory=time, kw_only=True, compare=False)
-
-    @property
-    def size_bytes(self) -> int:
-        """An estimate of the memory that it keeps."""
-        return len(self.name) + len(self.text) + len(self.source)
-
-    @property
-    def is_from_sql(self) -> bool:
-        """Whether PREPARE made it, and not the Parse message."""
-        return type(self) is Prepare
-
-
-@lazy_dataclass(frozen=True)
-class Execute:
-    """EXECUTE name (expressions). `explain` is the text of a preceding EXPLAIN with its options."""
-
-    name: str
-    arguments: tuple[str, ...]
-    explain: str = ""
-
-
-@lazy_dataclass(frozen=True)
-class Deallocate:
-    """DEALLOCATE name; None is ALL."""
-
-    name: str | None
-
-
-def read_prepare(reader: UtilityReader) -> Prepare:
-    """What follows PREPARE."""
-    if reader.next_is("transaction"):
-        raise reader.unsupported("PREPARE TRANSACTION (two-phase commit)")
-    name = reader.name("a name")
-    types: list[str] = []
-    if reader.accept("("):
-        while True:
-            types.append(_parameter_type(reader))
-            if not reader.accept(","):
-                break
-        reader.expect(")")
-    reader.expect("as")
-    if reader.key == END:
-        raise reader.error(expected="a statement")
-    start = reader.start
-    while reader.key != END:
-        reader.take()
-    return Prepare(name, tuple(types), reader.slice(start, reader.end), source=reader.text)
-
-
-def read_execute(reader: UtilityReader) -> Execute:
-    """What follows EXECUTE."""
-    name = reader.name("a name")
-    if not reader.next_is("("):
-        return Execute(name, ())
-    reader.take()
-    arguments: list[str] = []
-    depth, start = 0, reader.start
-    while True:
-        if reader.key == END:
-            raise reader.error(expected="a closing parenthesis")
-        token = reader.token()
-        assert token is not None
-        if depth == 0 and token.is_symbol(",", ")"):
-            arguments.append(reader.slice(start, token.start).strip())
-            reader.take()
-            if token.is_symbol(")"):
-                break
-            start = reader.start
-            continue
-        depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
-        reader.take()
-    if any(not argument for argument in arguments):
-        raise reader.error(expected="a value")
-    return Execute(name, tuple(arguments))
-
-
-def read_explain_execute(reader: UtilityReader) -> Execute | None:
-    """What follows EXPLAIN, or None if it explains another statement than EXECUTE."""
-    options = read_explain(reader.text)
-    assert options is not None
-    while reader.key != END and reader.start < options.start:
-        reader.take()
-    if not reader.accept("execute"):
-        return None
-    return replace(read_execute(reader), explain=reader.text[: options.start])
-
-
-def read_deallocate(reader: UtilityReader) -> Deallocate:
-    """What follows DEALLOCATE."""
-    reader.accept("prepare")
-    return Deallocate(None) if reader.accept("all") else Deallocate(reader.name("a name or ALL"))
 
 
 def run_prepared(session: CommandSession, statement: Prepare | Execute | Deallocate) -> Answer:
@@ -234,15 +127,3 @@ def _inferred_casts(session: CommandSession, found: Prepare, arguments: list[str
             and can_assign(column.type, wanted)
         ):
             yield at, wanted
-
-
-def _parameter_type(reader: UtilityReader) -> str:
-    """Consume the name of a type."""
-    if reader.accept("pg_catalog"):
-        reader.expect(".")
-    first = reader.token()
-    if first is not None and first.value not in ("double", "pg_catalog") and not is_built_in(first.value):
-        reader.dotted_name()  # The cast to it resolves the name.
-        read_array_suffix(reader)
-        return reader.slice(first.start, reader.end)
-    return str(read_type(reader))

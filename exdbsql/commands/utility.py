@@ -8,13 +8,12 @@ undo them.
 from dataclasses import replace
 from typing import Final
 
-from exdbsql.commands.cluster_statements import AlterCluster, alter_cluster
+from exdbsql.commands.cluster_statements import alter_cluster
 from exdbsql.commands.configuration.setting_definitions import OF_TRANSACTION
-from exdbsql.commands.configuration.stored_settings import check_stored_setting
 from exdbsql.commands.context import CommandDatabase, CommandSession
+from exdbsql.commands.copy.copy_in import CopyingSession
 from exdbsql.commands.copy.running import run_copy
-from exdbsql.commands.copy.statement import Copy
-from exdbsql.commands.declared_cursors import Close, Declare, Fetch, run_cursor
+from exdbsql.commands.declared_cursors import run_cursor
 from exdbsql.commands.definitions import large_objects
 from exdbsql.commands.definitions.catalog_update import invalidate_constraints
 from exdbsql.commands.definitions.create_table_as import create_table_as
@@ -27,8 +26,10 @@ from exdbsql.commands.lock_table import lock_tables
 from exdbsql.commands.maintenance_locks import await_tables
 from exdbsql.commands.no_effect import NoEffect
 from exdbsql.commands.planning.statement_cache import DdlText
-from exdbsql.commands.prepared import Deallocate, Execute, Prepare, executed_query, run_prepared
+from exdbsql.commands.prepared import executed_query, run_prepared
 from exdbsql.commands.show import eviction_answer, exchange_answer, quarantine_answer, show
+from exdbsql.commands.stored_settings import check_stored_setting
+from exdbsql.commands.syntax.cluster_syntax import AlterCluster
 from exdbsql.commands.syntax.control import (
     AccessText,
     Begin,
@@ -53,8 +54,11 @@ from exdbsql.commands.syntax.control import (
     Show,
     Truncate,
 )
+from exdbsql.commands.syntax.copy_syntax import Copy
+from exdbsql.commands.syntax.cursor_syntax import Close, Declare, Fetch
 from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange, Quarantine
 from exdbsql.commands.syntax.materialized_view_syntax import Materialize
+from exdbsql.commands.syntax.prepared_syntax import Deallocate, Execute, Prepare
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.ddl.index_problems import reindex
 from exdbsql.engine.txn.transaction import Transaction
@@ -76,7 +80,7 @@ _ENCODING_IGNORED: Final = Notice(
 )
 
 
-def run_utility(session: CommandSession, database: CommandDatabase, statement: Control | DdlText) -> Answer:
+def run_utility(session: CopyingSession, database: CommandDatabase, statement: Control | DdlText) -> Answer:
     """Carry out one of them; the session has checked that its transaction has not failed.
 
     Raises:

@@ -37,12 +37,12 @@ from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.search_path import SearchPath
 from exdbsql.schema.threads.locks import new_reentrant_lock
 from exdbsql.session.databases import CLOSE_WAIT_S
+from exdbsql.session.group_commit import GroupCommit
 from exdbsql.session.limits.watchdog import Watchdog
 from exdbsql.session.locking.lock_manager import LockManager
 from exdbsql.session.session import Session
 from exdbsql.session.system.activity import Activity
 from exdbsql.session.system.setting_functions import SettingFunctions
-from exdbsql.session.transactions.group_commit import GroupCommit
 
 if TYPE_CHECKING:
     from exdbsql.dbapi.async_connection import AsyncConnection

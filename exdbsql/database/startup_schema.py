@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any, Final, Self
 
 from exdbsql.commands.cluster_statements import AlterCluster
-from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.definitions.roles import STARTUP_DATABASE, hiding_passwords
 from exdbsql.commands.syntax.control import parse_control
+from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.common.interface import IDLE
 from exdbsql.database.database import Database
 from exdbsql.database.script_reader import ScriptReader

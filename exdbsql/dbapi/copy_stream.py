@@ -21,7 +21,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final, Self
 
 from exdbsql.commands.copy.reading import RowReader
-from exdbsql.commands.copy.statement import Copy as Statement
+from exdbsql.commands.syntax.copy_syntax import Copy as Statement
 from exdbsql.common.interface import CopyInput, CopyOutput
 from exdbsql.schema.errors import InterfaceError
 from exdbsql.schema.types.sql_types import TEXT

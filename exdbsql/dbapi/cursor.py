@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final, NoReturn, Self
 
-from exdbsql.commands.copy.statement import Copy as Statement
+from exdbsql.commands.syntax.copy_syntax import Copy as Statement
 from exdbsql.common.result import Answer, Parameters, Row
 from exdbsql.common.statement_arguments import check_text
 from exdbsql.dbapi.copy_stream import Copy

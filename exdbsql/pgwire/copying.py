@@ -5,8 +5,8 @@ from functools import partial
 
 from exdbsql.commands.copy.copy_in import CopyIn
 from exdbsql.commands.copy.copy_out import CopyOut
-from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.syntax.control import parse_control
+from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.commands.syntax.resolution import resolved_statement
 from exdbsql.common.result import Answer
 from exdbsql.pgwire import backend

@@ -9,8 +9,8 @@ from functools import lru_cache, partial
 from time import perf_counter
 from typing import Final
 
-from exdbsql.commands.declared_cursors import ALL
 from exdbsql.commands.result_rows import ResultRows
+from exdbsql.commands.syntax.cursor_syntax import ALL
 from exdbsql.common.result import Answer, Shape
 from exdbsql.pgwire import backend
 from exdbsql.pgwire.implicit_blocks import (
@@ -61,7 +61,7 @@ class Execution:
             self.open_block()
         if session.block.cursors:
             for waiting in waiting_queries(session.block.cursors, portal):
-                self._executor.offload_statement(partial(waiting.result, session))
+                self._executor.offload_statement(partial(waiting.result, session.open_query))
 
     def start(self, portal: Portal, is_last: bool) -> None:
         """Run the statement of a portal, and send its answer. `is_last`: a Sync follows."""

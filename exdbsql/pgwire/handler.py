@@ -27,8 +27,8 @@ from exdbsql.replication import commit_ids
 from exdbsql.scheduling.executors import Executor
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, Error, OperationalError, ProtocolError
-from exdbsql.session.limits.concurrency_guard import as_error
 from exdbsql.session.plans import SHORT_TEXT
+from exdbsql.session.transactions.concurrency_guard import as_error
 
 log = logging.getLogger("exdbsql.service")
 

@@ -4,15 +4,16 @@ Named portals and the cursors of DECLARE share one name space, as in PostgreSQL.
 block's `cursors`, so COMMIT, ROLLBACK TO and CLOSE treat them alike. Only the unnamed portal is not.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 from exdbsql.commands.context import CommandSession
-from exdbsql.commands.declared_cursors import Fetch, OpenCursor
+from exdbsql.commands.open_cursor import OpenCursor
 from exdbsql.commands.result_rows import ResultRows
 from exdbsql.commands.syntax.control import parse_control
-from exdbsql.common.result import Answer
+from exdbsql.commands.syntax.cursor_syntax import Fetch
+from exdbsql.common.result import Answer, Parameters
 from exdbsql.pgwire.statements import Statement
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
@@ -67,7 +68,7 @@ class BoundCursor(OpenCursor):
 
     portal: Portal = field(kw_only=True)
 
-    def result(self, session: CommandSession) -> ResultRows:
+    def result(self, open_query: Callable[[str, Parameters], Answer]) -> ResultRows:
         """Run the statement, unless Execute or FETCH has already run it."""
         portal = self.portal
         if self.shape.columns is None:
@@ -75,7 +76,7 @@ class BoundCursor(OpenCursor):
                 "cannot fetch from a portal that returns no rows", sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE
             )
         if portal.answer is None:
-            portal.answer = session.open_query(portal.statement.text, portal.values)
+            portal.answer = open_query(portal.statement.text, portal.values)
         self.shape, first, _, more = portal.answer
         if portal.rows is None:
             portal.rows = self.rows = ResultRows(first or [], more)

@@ -4,8 +4,8 @@ from collections.abc import Callable
 from time import monotonic, sleep
 from typing import Final
 
-from exdbsql.commands.configuration.stored_settings import check_stored_setting
 from exdbsql.commands.context import CommandSession
+from exdbsql.commands.stored_settings import check_stored_setting
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase, command_tag

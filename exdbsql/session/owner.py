@@ -13,9 +13,9 @@ if TYPE_CHECKING:
     from exdbsql.monitoring.statistics import Statistics
     from exdbsql.replication.node_storage import NodeStorage
     from exdbsql.replication.system_keeper import SystemKeeper
+    from exdbsql.session.group_commit import GroupCommit
     from exdbsql.session.limits.watchdog import Watchdog
     from exdbsql.session.locking.lock_manager import LockManager
-    from exdbsql.session.transactions.group_commit import GroupCommit
 
 
 class SessionOwner(CommandDatabase, Protocol):

@@ -27,14 +27,14 @@ from exdbsql.schema.errors import ConflictError, Error, IntegrityError, Interfac
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.isolation.lock_modes import TableLocks
 from exdbsql.schema.threads.decimal_context import NumericContext
+from exdbsql.session.commits import Committer
 from exdbsql.session.forecast import Overrun
-from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.plans import SessionPlans
 from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.streams import RowStream, Streams
 from exdbsql.session.transactions.attempts import retry
-from exdbsql.session.transactions.commits import Committer
+from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.transactions.consistency import Consistency
 from exdbsql.session.transactions.read_committed import Call, follow, kept_rows, log_read, run_logged
 from exdbsql.session.transactions.statement_restart import run_restartable, run_routing

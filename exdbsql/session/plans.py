@@ -9,10 +9,10 @@ from contextlib import suppress
 from typing import Any, Final
 
 from exdbsql.commands.configuration.settings import Settings
-from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.definitions.roles import hide_passwords
 from exdbsql.commands.planning.statement_cache import DdlText, PlannedStatement, StatementCache
 from exdbsql.commands.syntax.control import AccessText, Control, Truncate
+from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.commands.syntax.resolution import WITH_NAMES, resolved_statement
 from exdbsql.engine.ddl.rebase import follow
 from exdbsql.engine.ddl.snapshot_catalog import SnapshotCatalog
@@ -32,8 +32,8 @@ from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.model.table import REPLICATED, Table
 from exdbsql.schema.notices import Notice
 from exdbsql.session.authorization import Authorization, redact_values
-from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.owner import SessionOwner
+from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 SHORT_TEXT: Final = 4096

@@ -17,9 +17,9 @@ from exdbsql.commands.configuration.setting_definitions import kilobytes, millis
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.copy.copy_in import CopyIn
 from exdbsql.commands.copy.copy_out import CopyOut
-from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.planning.statement_cache import PlannedStatement
-from exdbsql.commands.prepared import Prepare
+from exdbsql.commands.syntax.copy_syntax import Copy
+from exdbsql.commands.syntax.prepared_syntax import Prepare
 from exdbsql.common.cancellation import Cancellation, executing
 from exdbsql.common.interface import DISCONNECTED, FAILED, IDLE, KEPT_NOTICES, OPEN, SessionInterface
 from exdbsql.common.notifications import Notification
@@ -36,10 +36,9 @@ from exdbsql.schema.notices import Notice
 from exdbsql.schema.values.date_style import DateStyle
 from exdbsql.schema.values.date_style import current as current_date_style
 from exdbsql.schema.values.object_names import Resolver
+from exdbsql.session.commits import Committer
 from exdbsql.session.databases import CLOSE_WAIT_S, check_database_statement, chosen_database, require_unused
 from exdbsql.session.forecast import Forecast
-from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
-from exdbsql.session.limits.held_state import HeldState
 from exdbsql.session.limits.memory_budget import HISTORY_BYTES
 from exdbsql.session.limits.watchdog import Limits
 from exdbsql.session.locking.coordination import SessionCoordination
@@ -48,8 +47,9 @@ from exdbsql.session.pipeline import Pipeline
 from exdbsql.session.plans import SessionPlans
 from exdbsql.session.routines.host import SessionHost
 from exdbsql.session.statement_timer import StatementTimer
-from exdbsql.session.transactions.commits import Committer
+from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.transactions.consistency import Consistency
+from exdbsql.session.transactions.held_state import HeldState
 from exdbsql.session.transactions.shared_snapshots import SessionSnapshots
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 from exdbsql.session.utilities import Utilities

@@ -34,9 +34,9 @@ from exdbsql.schema.model.system_tables import LARGE_OBJECT_TABLES
 from exdbsql.schema.threads.decimal_context import NumericContext
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.types.value_size import room_behind
-from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.statement_timer import StatementTimer
+from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard
 
 BATCH_ROWS: Final = 2000
 """A batch ends after so many rows. READ COMMITTED can repeat a query only if it is complete by then."""

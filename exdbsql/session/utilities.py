@@ -7,10 +7,8 @@ from functools import partial
 from time import perf_counter
 from typing import Final
 
-from exdbsql.commands.context import CommandSession
-from exdbsql.commands.declared_cursors import Declare
+from exdbsql.commands.copy.copy_in import CopyingSession
 from exdbsql.commands.planning.statement_cache import DdlText, DefinitionsChanged
-from exdbsql.commands.prepared import Prepare
 from exdbsql.commands.syntax.control import (
     Begin,
     Commit,
@@ -23,16 +21,18 @@ from exdbsql.commands.syntax.control import (
     RollbackTo,
     SetSavepoint,
 )
+from exdbsql.commands.syntax.cursor_syntax import Declare
 from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange, Quarantine
+from exdbsql.commands.syntax.prepared_syntax import Prepare
 from exdbsql.commands.utility import run_utility
 from exdbsql.common.result import Answer, Parameters, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.values.date_style import DEFAULT
-from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard, as_error
+from exdbsql.session.commits import Committer
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.statement_timer import StatementTimer
-from exdbsql.session.transactions.commits import Committer
+from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard, as_error
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 _BEGUN: Final[Answer] = (Shape("BEGIN"), None, 0, None)
@@ -61,7 +61,7 @@ class Utilities:
 
     def __init__(
         self,
-        session: CommandSession,
+        session: CopyingSession,
         database: SessionOwner,
         block: TransactionBlock,
         guard: ConcurrencyGuard,

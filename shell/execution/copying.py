@@ -18,7 +18,7 @@ import click
 
 from exdbsql.commands.copy.records import END_OF_DATA
 from exdbsql.commands.copy.replaced_file import replacing
-from exdbsql.commands.copy.statement import Copy
+from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.common.result import Result, result_of
 from exdbsql.dbapi.connection import Connection
 from exdbsql.schema.errors import Error

@@ -11,8 +11,8 @@ from typing import Final
 from exdbsql.backup.file_format import REPLICATED, BackupFile, open_backup
 from exdbsql.backup.information import Progress
 from exdbsql.cluster.replica.file_spool import FileSpool
-from exdbsql.commands.copy.options import CopyOptions
 from exdbsql.commands.copy.writing import RowWriter
+from exdbsql.commands.syntax.copy_options import CopyOptions
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.query.binder.system.catalog_source import BoundSource
 from exdbsql.engine.query.catalog.object_names import ObjectNames

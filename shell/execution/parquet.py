@@ -2,7 +2,7 @@ r"""``\copy ... (FORMAT parquet)``. The shell converts the file, so the server n
 
 from typing import BinaryIO, Final
 
-from exdbsql.commands.copy.statement import Copy
+from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.common.result import Result
 from exdbsql.dbapi import arrow
 from exdbsql.dbapi.bulk_insert import copy_batches, match_columns, stored_columns

@@ -31,7 +31,7 @@ def _function(name: str, args: tuple[SqlType, ...], result: SqlType, *call: obje
 
 
 def ask_ids(transaction: Any, method: str, *values: int) -> Any:
-    """Call a method of :class:`~exdbsql.session.transactions.session_ids.SessionIds`."""
+    """Call a method of :class:`~exdbsql.session.locking.session_ids.SessionIds`."""
     session = None if transaction is None else transaction.given_values.locker
     if session is None:
         raise NotSupportedError("transaction IDs outside a session are not supported")

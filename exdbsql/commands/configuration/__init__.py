@@ -1,4 +1,4 @@
-"""Settings: their definitions, their types, and the values of sessions, roles and databases.
+"""Settings: their definitions, their types, and the values of a session.
 
 This package may import what `commands` may import, but none of its other subpackages.
 """

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Any, Final
 
-from exdbsql.commands.copy.options import CopyOptions
+from exdbsql.commands.syntax.copy_options import CopyOptions
 
 SAMPLE_SIZE: Final = 16 * 1024
 """Characters at the start of a file that are examined."""

@@ -11,16 +11,16 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from itertools import compress
-from typing import Any, Final, TypeVar
+from typing import Any, Final, Protocol, TypeVar
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.copy.advice import BLANK_LINE
 from exdbsql.commands.copy.binary_format import BinaryReader
 from exdbsql.commands.copy.date_order import DateOrder
 from exdbsql.commands.copy.reading import RowReader, place, type_mismatch
-from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.copy.writing import RowWriter
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
+from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.mvcc.base.row_sizes import refuse_for_lack_of_memory, refuse_growth, rows_size_function
@@ -55,6 +55,12 @@ PIECE: Final = 32 * 1024
 _BATCH: Final = 1000
 
 
+class CopyingSession(CommandSession, Protocol):
+    """A session with its running COPY FROM."""
+
+    copying: CopyIn | None
+
+
 class CopyIn:
     """A COPY FROM STDIN in progress.
 
@@ -63,7 +69,7 @@ class CopyIn:
         NotSupportedError: a condition on a column that is not among those named.
     """
 
-    def __init__(self, session: CommandSession, copy: Copy) -> None:
+    def __init__(self, session: CopyingSession, copy: Copy) -> None:
         self._session = session
         self._copy = copy
         if (

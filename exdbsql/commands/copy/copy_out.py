@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.copy.copy_in import check_forced, column_names, no_relation
-from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.copy.writing import RowWriter
 from exdbsql.commands.result_rows import ResultRows
+from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.common.result import Answer, ColumnInfo, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.catalogs.declarations import stored_system_relation

@@ -7,8 +7,8 @@ import io
 import re
 from collections.abc import Callable, Sequence
 
-from exdbsql.commands.copy.options import EVERY, CopyOptions
 from exdbsql.commands.copy.records import END_OF_DATA
+from exdbsql.commands.syntax.copy_options import EVERY, CopyOptions
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.threads.preemption import give_way, preempted

@@ -15,9 +15,9 @@ from exdbsql.commands.copy import advice
 from exdbsql.commands.copy.columns import Fields, column_reader, columns_of_rows, columns_of_text, read_column
 from exdbsql.commands.copy.csv_format import quick_reader, split_csv
 from exdbsql.commands.copy.decoding import Decoder
-from exdbsql.commands.copy.options import CopyOptions
 from exdbsql.commands.copy.records import END_OF_DATA, Records, check_ends
 from exdbsql.commands.copy.text_format import invalid_bytes, split_text, unescaped
+from exdbsql.commands.syntax.copy_options import CopyOptions
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, Error, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name

@@ -14,7 +14,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from exdbsql.commands.copy.options import CopyOptions
+from exdbsql.commands.syntax.copy_options import CopyOptions
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError
 

@@ -12,18 +12,17 @@ from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from typing import BinaryIO
 
-from exdbsql.commands.context import CommandSession
-from exdbsql.commands.copy.copy_in import PIECE, CopyIn
+from exdbsql.commands.copy.copy_in import PIECE, CopyIn, CopyingSession
 from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.commands.copy.replaced_file import replacing
-from exdbsql.commands.copy.statement import Copy
+from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.common.result import Answer
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.files.local_paths import refuse_url
 
 
-def run_copy(session: CommandSession, copy: Copy) -> Answer:
+def run_copy(session: CopyingSession, copy: Copy) -> Answer:
     """Carry out a COPY with a file.
 
     Raises:
@@ -51,7 +50,7 @@ def run_copy(session: CommandSession, copy: Copy) -> Answer:
     return _from_file(session, copy, copy.file) if copy.is_from else _to_file(session, copy, copy.file)
 
 
-def _from_file(session: CommandSession, copy: Copy, name: str) -> Answer:
+def _from_file(session: CopyingSession, copy: Copy, name: str) -> Answer:
     copying = CopyIn(session, copy)
     with _opened(lambda: Path(name).open("rb"), name, "read") as file:
         while data := file.read(PIECE):
@@ -59,7 +58,7 @@ def _from_file(session: CommandSession, copy: Copy, name: str) -> Answer:
     return copying.finish()
 
 
-def _to_file(session: CommandSession, copy: Copy, name: str) -> Answer:
+def _to_file(session: CopyingSession, copy: Copy, name: str) -> Answer:
     copying = CopyOut(session, copy)
     with _opened(lambda: replacing(Path(name)), name, "write") as file:
         session.run_cancellable(file.writelines, iter(copying.read, b""))

@@ -10,8 +10,8 @@ from typing import Any, Final
 
 from exdbsql.commands.copy.binary_format import binary_records
 from exdbsql.commands.copy.csv_format import csv_writer
-from exdbsql.commands.copy.options import CopyOptions
 from exdbsql.commands.copy.text_format import text_writer
+from exdbsql.commands.syntax.copy_options import CopyOptions
 from exdbsql.common.text_columns import around_nulls, text_column
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError

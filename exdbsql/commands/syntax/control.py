@@ -14,7 +14,7 @@ Transaction control follows https://www.postgresql.org/docs/current/sql-begin.ht
     CREATE [kind | TEMP] TABLE [IF NOT EXISTS] t [(name, …)] AS query [WITH [NO] DATA]
     TRUNCATE [TABLE] t, … [RESTART IDENTITY] [CASCADE]
     PREPARE name [(type, …)] AS statement    EXECUTE name [(value, …)]    DEALLOCATE {name | ALL}
-    COPY …                                   :mod:`exdbsql.commands.copy.statement`
+    COPY …                                   :mod:`exdbsql.commands.syntax.copy_syntax`
     SCATTER, GATHER, EVICT                   :mod:`exdbsql.commands.syntax.exchange_syntax`
     CREATE ROLE, GRANT, OWNER TO, …          :mod:`exdbsql.commands.definitions.roles`
     LOCK [TABLE] name, … [IN … MODE] [NOWAIT]
@@ -33,24 +33,15 @@ from functools import partial
 from itertools import islice
 from typing import Any
 
-from exdbsql.commands.cluster_statements import AlterCluster, read_alter_cluster
-from exdbsql.commands.copy.statement import Copy, read_copy
-from exdbsql.commands.declared_cursors import Close, Declare, Fetch, read_close, read_declare, read_fetch, read_move
 from exdbsql.commands.no_effect import (
     NoEffect,
     read_analyze,
     read_reindex,
     read_vacuum,
 )
-from exdbsql.commands.prepared import (
-    Deallocate,
-    Execute,
-    Prepare,
-    read_deallocate,
-    read_execute,
-    read_explain_execute,
-    read_prepare,
-)
+from exdbsql.commands.syntax.cluster_syntax import AlterCluster, read_alter_cluster
+from exdbsql.commands.syntax.copy_syntax import Copy, read_copy
+from exdbsql.commands.syntax.cursor_syntax import Close, Declare, Fetch, read_close, read_declare, read_fetch, read_move
 from exdbsql.commands.syntax.exchange_syntax import (
     Evict,
     Exchange,
@@ -60,6 +51,15 @@ from exdbsql.commands.syntax.exchange_syntax import (
     read_quarantine,
 )
 from exdbsql.commands.syntax.materialized_view_syntax import Materialize, read_create_materialized, read_refresh
+from exdbsql.commands.syntax.prepared_syntax import (
+    Deallocate,
+    Execute,
+    Prepare,
+    read_deallocate,
+    read_execute,
+    read_explain_execute,
+    read_prepare,
+)
 from exdbsql.common.result import Parameters
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.ddl.access import LOOKAHEAD, is_access_statement, read_oid

@@ -1,4 +1,4 @@
-"""A session's row, table and advisory locks, and the sequence values that are drawn under them.
+"""A session's row, table and advisory locks, and the sequence values, IDs and notifications coordinated with them.
 
 This package may import what `session` may import.
 """

@@ -31,10 +31,10 @@ from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.locking.lock_owner import POLL_S
 from exdbsql.session.locking.locks import SessionLocks
+from exdbsql.session.locking.notifications import SessionNotifications
 from exdbsql.session.locking.ordered_sequences import OrderedSequences
+from exdbsql.session.locking.session_ids import SessionIds
 from exdbsql.session.owner import SessionOwner
-from exdbsql.session.transactions.notifications import SessionNotifications
-from exdbsql.session.transactions.session_ids import SessionIds
 
 if TYPE_CHECKING:
     from exdbsql.cluster.host.advisory_watch import AdvisoryWatch

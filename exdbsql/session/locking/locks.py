@@ -32,12 +32,12 @@ from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.schema.isolation.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, PRIORITY
 from exdbsql.schema.model.table import REPLICATED, TableKind
 from exdbsql.session.locking.lock_manager import LockManager
+from exdbsql.session.locking.notifications import SessionNotifications
 from exdbsql.session.locking.ordered_sequences import OrderedSequences
 from exdbsql.session.locking.priority import TABLE_LOSSES, Losses
 from exdbsql.session.locking.recent_claims import Claim
+from exdbsql.session.locking.session_ids import SessionIds
 from exdbsql.session.locking.statement_locks import StatementLocks
-from exdbsql.session.transactions.notifications import SessionNotifications
-from exdbsql.session.transactions.session_ids import SessionIds
 
 ATTEMPTS: Final = 100
 """How often the node runs a statement or a READ COMMITTED transaction before it reports a conflict."""

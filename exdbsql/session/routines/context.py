@@ -2,7 +2,7 @@
 
 from typing import Protocol
 
-from exdbsql.commands.context import CommandSession
+from exdbsql.commands.copy.copy_in import CopyingSession
 from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.pipeline import Pipeline
 from exdbsql.session.plans import SessionPlans
@@ -10,7 +10,7 @@ from exdbsql.session.transactions.consistency import Consistency
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 
-class RoutineSession(CommandSession, Protocol):
+class RoutineSession(CopyingSession, Protocol):
     """The session that runs a routine."""
 
     block: TransactionBlock

@@ -8,18 +8,12 @@ from functools import partial
 from typing import Any, Final, TypeVar
 
 from exdbsql.commands.cursor_keys import KeyedQuery
-from exdbsql.commands.declared_cursors import (
-    ALL,
-    Close,
-    Fetch,
-    OpenCursor,
-    current_key,
-    run_cursor,
-    turned,
-)
+from exdbsql.commands.declared_cursors import current_key, run_cursor
+from exdbsql.commands.open_cursor import OpenCursor
 from exdbsql.commands.planning.statement_cache import read_refused
 from exdbsql.commands.result_rows import OnDemand, ResultRows
 from exdbsql.commands.syntax.control import CreateTableAs, Modes, parse_control
+from exdbsql.commands.syntax.cursor_syntax import ALL, Close, Fetch, turned
 from exdbsql.common.result import Answer
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.query.functions.output_forms import with_oids_of_names
@@ -53,7 +47,7 @@ from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.record import Shape
-from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard, as_error
+from exdbsql.session.commits import Committer
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.routines.call_stack import Activation, CallStack, too_deep
 from exdbsql.session.routines.context import RoutineSession
@@ -62,7 +56,7 @@ from exdbsql.session.routines.loops import LoopRows
 from exdbsql.session.routines.non_volatile import NonVolatilePlan
 from exdbsql.session.routines.statements import NestedPlan
 from exdbsql.session.routines.utilities import NestedUtility, record_of
-from exdbsql.session.transactions.commits import Committer
+from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard, as_error
 
 T = TypeVar("T")
 

@@ -5,12 +5,9 @@ from dataclasses import replace
 from functools import lru_cache, partial
 from typing import Any, Final, Protocol, cast
 
-from exdbsql.commands.cluster_statements import AlterCluster
-from exdbsql.commands.copy.statement import Copy
-from exdbsql.commands.declared_cursors import Close, Declare, Fetch
 from exdbsql.commands.no_effect import NoEffect
 from exdbsql.commands.planning.statement_cache import DdlText, DefinitionsChanged
-from exdbsql.commands.prepared import Deallocate, Prepare
+from exdbsql.commands.syntax.cluster_syntax import AlterCluster
 from exdbsql.commands.syntax.control import (
     Begin,
     Commit,
@@ -28,7 +25,10 @@ from exdbsql.commands.syntax.control import (
     Show,
     Truncate,
 )
+from exdbsql.commands.syntax.copy_syntax import Copy
+from exdbsql.commands.syntax.cursor_syntax import Close, Declare, Fetch
 from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange, Quarantine
+from exdbsql.commands.syntax.prepared_syntax import Deallocate, Prepare
 from exdbsql.commands.utility import run_utility
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.ddl.table_locks import is_concurrent
@@ -45,11 +45,11 @@ from exdbsql.schema.model.ddl_statements import CreateDatabase, DropDatabase
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.types.sql_types import TEXT
 from exdbsql.schema.values import record
-from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.routines.call_stack import CallStack
 from exdbsql.session.routines.context import RoutineSession
 from exdbsql.session.routines.statements import NestedPlan
+from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard
 
 _TRANSACTION_CONTROL: Final = (Begin, Commit, Rollback, SetSavepoint, Release, RollbackTo)
 

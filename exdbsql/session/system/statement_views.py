@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from datetime import UTC, datetime
 
-from exdbsql.commands.declared_cursors import OpenCursor
+from exdbsql.commands.open_cursor import OpenCursor
 from exdbsql.common.result import Shape
 from exdbsql.session.session import Session
 

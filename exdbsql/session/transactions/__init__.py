@@ -1,4 +1,4 @@
-"""A session's transactions: their state, modes, snapshots and commits.
+"""A session's transactions: their state, modes and snapshots.
 
 This package may import what `session` may import.
 """

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from time import perf_counter
 
 from exdbsql.commands.configuration.settings import Settings, Values
-from exdbsql.commands.declared_cursors import OpenCursor
+from exdbsql.commands.open_cursor import OpenCursor
 from exdbsql.commands.syntax.control import Modes
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.discarded import report_discarded

@@ -71,6 +71,14 @@ def test_unrelated_ddl_compiles_nothing(con, monkeypatch, role, ddl):
     assert [repeat(con, *statement) for statement in STATEMENTS][:3] == [[(10,)], [(10,)], [(10, 1)]]
 
 
+def test_a_schema_that_is_repeated_in_the_path_compiles_nothing(con, monkeypatch):
+    repeat(con, "TABLE v")
+    con.execute("SET search_path = first, first, public, first")
+    monkeypatch.setattr(compilation, "bind_statement", None)
+    assert repeat(con, "TABLE v") == [(10,)]
+    assert repeat(con, "SHOW search_path") == [("first, first, public, first",)]
+
+
 @pytest.mark.parametrize(
     ("query", "ddl", "expected"),
     [

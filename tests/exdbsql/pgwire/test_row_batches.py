@@ -4,8 +4,8 @@ import cProfile
 
 import pytest
 
-from exdbsql.commands.copy.options import CopyOptions
 from exdbsql.commands.copy.writing import RowWriter
+from exdbsql.commands.syntax.copy_options import CopyOptions
 from exdbsql.pgwire import results
 from exdbsql.pgwire.results import RowFormat
 

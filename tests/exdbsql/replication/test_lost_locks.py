@@ -6,7 +6,7 @@ import pytest
 from paused_node import drop_lock_channel, paused
 
 import exdbsql
-from exdbsql.session.transactions.commits import Committer
+from exdbsql.session.commits import Committer
 from waiting import DEADLINE_S, eventually
 
 from ..real_nodes import nodes

@@ -18,7 +18,8 @@ from exdbsql.pgwire.output import Output
 from exdbsql.scheduling.executors import Executor
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.memory import caches
-from exdbsql.session.limits import held_state, memory_budget
+from exdbsql.session.limits import memory_budget
+from exdbsql.session.transactions import held_state
 
 MB = 2**20
 LONG = "x" * 50_000

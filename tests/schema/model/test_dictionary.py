@@ -2,6 +2,8 @@
 
 import pytest
 
+import exdbsql
+from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
@@ -180,3 +182,15 @@ def test_differences_are_told_in_lines() -> None:
         "index j: only on the other side",
     ]
     assert mine.difference(after(mine.to_sql())) == []
+
+
+def test_every_dictionary_has_the_public_class():
+    statements = parse_ddl("CREATE TABLE added (n int)")
+    loaded = exdbsql.load_dictionary("CREATE TABLE t (n int)")
+    with exdbsql.Database("test", Engine(loaded)) as database:
+        current = database.dictionary
+    for one in (exdbsql.Dictionary(), loaded, current, dictionary_from_wire(dictionary_to_wire(loaded))):
+        made = one.with_all(statements)
+        assert type(one) is type(made) is exdbsql.Dictionary
+        assert "CREATE TABLE added" in made.to_sql()
+        assert "added" in made.all_types

@@ -23,10 +23,10 @@ from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, REPEATABLE
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.system_tables import COUNTED_TABLES, LARGE_OBJECTS
 from exdbsql.schema.model.table import REPLICATED
-from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.transactions.attempts import retry
+from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.transactions.consistency import Consistency
 from exdbsql.session.transactions.read_committed import refresh, replay
 from exdbsql.session.transactions.transaction_block import TransactionBlock

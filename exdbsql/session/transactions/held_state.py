@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from itertools import accumulate
 from typing import Final
 
-from exdbsql.commands.prepared import Prepare
+from exdbsql.commands.syntax.prepared_syntax import Prepare
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import OUT_OF_MEMORY

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final
 
-from exdbsql.commands.copy.options import BINARY, CSV, EVERY, TEXT, CopyOptions, options_of, repeated
+from exdbsql.commands.syntax.copy_options import BINARY, CSV, EVERY, TEXT, CopyOptions, options_of, repeated
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.tokens import TokenKind
