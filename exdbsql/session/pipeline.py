@@ -20,6 +20,7 @@ from exdbsql.commands.planning.statement_cache import DefinitionsChanged, Planne
 from exdbsql.commands.result_rows import FilePages
 from exdbsql.common.cancellation import BUSY
 from exdbsql.common.result import Answer, Parameters
+from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
 from exdbsql.engine.query.runtime.spilling.row_file import RowFile
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.transaction import Transaction
@@ -286,6 +287,8 @@ class Pipeline:
                     for store in planned.statement.scanned_stores:
                         if store.is_on_disk or (transaction is not None and transaction.has_spilled):
                             run = planned.spool
+                if planned.statement.kind == "explain" and not (planned.writes or planned.statement.calls_volatile):
+                    run = partial(self._planning, planned, run)
             if self.streams.demand is not None and planned.shape.kind == "SELECT" and not self._block.modes.replays:
                 run = partial(self.streams.open, planned, run)
             outcome = self._execute(planned, run, values, call)
@@ -311,9 +314,18 @@ class Pipeline:
             return planned, planned.bind(parameters, call)
         except NeedsTypedPlan:
             self._running.allow()
-        planned = call(planned.typed_for, parameters)
+        planned = call(self._planning, planned, planned.typed_for, parameters)
         self._running.shield()
         return planned, planned.bind(parameters, call)
+
+    def _planning(self, planned: PlannedStatement, work: Callable[..., Any], *arguments: Any) -> Any:
+        """Run work that plans the statement again and has no effect. If DDL disturbs it, the statement starts over."""
+        try:
+            return work(*arguments)
+        except ConflictError:
+            if planned.dictionary is definitions_in_force(self._plans.catalog).dictionary:
+                raise
+            raise DefinitionsChanged from None
 
     def _execute(self, planned: PlannedStatement, call: Call, values: Any, in_context: Callable[..., Any]) -> Any:
         """Run ``call(transaction, values)`` in the open transaction, or in one of its own.

@@ -271,7 +271,7 @@ class Lookups(PartitionLookups, ObjectFunctions):
                 name or self._names.path.default_database or transaction.database_name,
             ):
                 tables = [table for table in known.tables if split_name(table)[0] == name]
-                return sum(sizes.table_bytes(transaction, t) + sizes.index_bytes(transaction, t) for t in tables)
+                return sum(size(transaction, t) or 0 for t in tables for size in (sizes.table_bytes, sizes.index_bytes))
         if database in RESERVED_DATABASES or database in RESERVED_DATABASES.values():
             return 0
         raise ProgrammingError(f'database "{database}" does not exist', sqlstate="3D000")

@@ -86,10 +86,10 @@ def page_count(table: str, index: IndexDef | None, transaction: Any) -> int:
     return max(1, ceil(count * (size - KEY_ENTRY_BYTES * len(store.definition.uniques)) / _PAGE_BYTES))
 
 
-def table_bytes(transaction: Any, table: str) -> int:
-    """The size of a table's rows."""
+def table_bytes(transaction: Any, table: str) -> int | None:
+    """The size of a table's rows, or None if another transaction has dropped it."""
     if _stores(transaction, table) is None:
-        return 0
+        return None
     store: StoredTable = transaction.table(table)
     if store.is_on_disk:
         return store.storage.stored_bytes()
@@ -97,10 +97,10 @@ def table_bytes(transaction: Any, table: str) -> int:
     return sum(size(row) - of_keys for row in transaction.rows(store))
 
 
-def index_bytes(transaction: Any, table: str, index: str | None = None) -> int:
+def index_bytes(transaction: Any, table: str, index: str | None = None) -> int | None:
     """The size of one index of a table, or of all."""
     if _stores(transaction, table) is None:
-        return 0
+        return None
     store: StoredTable = transaction.table(table)
     if store.is_on_disk:
         indexes = filter(None, (store.primary, *store.indexes.values()))

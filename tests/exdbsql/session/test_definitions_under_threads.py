@@ -11,6 +11,7 @@ from exdbsql.database.database import Database
 from exdbsql.engine.ddl import definitions
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query import compilation
+from exdbsql.engine.query.catalog import sizes
 from exdbsql.schema.errors import ConflictError, Error
 
 pytestmark = pytest.mark.threads
@@ -104,7 +105,10 @@ def test_statements_beside_alter_table_and_indexes(database: Database) -> None:
     [({1, 2, 3}, "SELECT b + ?", 0), ({2}, "SELECT b + ?", 0.5), ({2}, "EXPLAIN SELECT b + ?", 0)],
     ids=["first plan", "typed plan", "explained plan"],
 )
-def test_an_index_is_dropped_before_the_code_of_its_plan_is_generated(database, monkeypatch, disturbed, sql, value):
+@pytest.mark.parametrize("then", ["CREATE INDEX by_a ON u (a)", "RESET ALL"])
+def test_an_index_is_dropped_before_the_code_of_its_plan_is_generated(
+    database, monkeypatch, disturbed, sql, value, then
+):
     con, other = database.connect(), database.connect()
     other.autocommit = True
     other.execute("CREATE TABLE u AS SELECT g AS a, g AS b FROM generate_series(1, 200) g")
@@ -120,15 +124,28 @@ def test_an_index_is_dropped_before_the_code_of_its_plan_is_generated(database, 
         calls.append(arguments)
         if len(calls) not in disturbed:
             return generate(*arguments, **options)
-        run_elsewhere("DROP INDEX by_a")
+        run_elsewhere("DROP INDEX IF EXISTS by_a")
         try:
             return generate(*arguments, **options)
         finally:
-            run_elsewhere("CREATE INDEX by_a ON u (a)")
+            run_elsewhere(then)
 
     monkeypatch.setattr(compilation, "compile_statement", without_index)
-    if 1 in disturbed:
-        assert con.execute(f"{sql} FROM u WHERE a = 2", (value,)).fetchall() == [(2,)]
-    else:  # A routine may run the statement, so it cannot start over.
-        with pytest.raises(ConflictError, match="during its planning"):
-            con.execute(f"{sql} FROM u WHERE a = 2", (value,))
+    rows = con.execute(f"{sql} FROM u WHERE a = 2", (value,)).fetchall()
+    assert "Scan" in str(rows) if "EXPLAIN" in sql else rows == [(2 + value,)]
+
+
+def test_a_table_that_is_dropped_during_a_statement_has_no_size(database, monkeypatch):
+    con, other, measure = database.connect(), database.connect(), sizes.table_bytes
+    con.autocommit = other.autocommit = True
+    other.execute("CREATE TABLE u (a int PRIMARY KEY)")
+
+    def dropped(*arguments):
+        (thread := threading.Thread(target=other.execute, args=("DROP TABLE IF EXISTS u",))).start()
+        thread.join()
+        return measure(*arguments)
+
+    monkeypatch.setattr(sizes, "table_bytes", dropped)
+    query = """SELECT pg_table_size(oid), pg_indexes_size(oid), pg_total_relation_size(oid), pg_relation_size(oid, 'vm'),
+        pg_database_size(current_database()) >= 0 FROM pg_class WHERE relname = 'u'"""
+    assert con.execute(query).fetchall() == [(None, None, None, None, True)]
