@@ -38,6 +38,7 @@ def resolve(database: EngineState, transaction: Transaction, catalog: PrivateCat
     tables = tuple(_table_change(catalog, one, one in written) for one in sorted(changed | catalog.altered.keys()))
     relied_on = [
         *(base.table_by_id(table.table_id) for table in tables if not table.is_kept or table.table_id in written),
+        *map(base.table_by_id, _children_of_deferred_keys(transaction, catalog)),
         *map(base.sequence_by_id, sorted(catalog.restarted)),
     ]
     delta = delta_between(
@@ -49,6 +50,16 @@ def resolve(database: EngineState, transaction: Transaction, catalog: PrivateCat
     sequences = {one: (at, catalog.restarted.get(one) == at) for one, at in catalog.moved_sequences.items()}
     rehearsal = b"" if transaction.builds is None else transaction.builds.key
     return ResolvedDdl(delta, tables, sequences, position, rehearsal=rehearsal)
+
+
+def _children_of_deferred_keys(transaction: Transaction, catalog: PrivateCatalog) -> list[int]:
+    """Certification would skip a NOT VALID key that other DDL has made immediate since the origin's checks."""
+    return [
+        one.child.definition.id
+        for store, _ in commits.changes_of(transaction)
+        for one in (*catalog.links.outgoing.get(store, ()), *catalog.links.incoming.get(store, ()))
+        if one.key.deferrable and not one.key.is_valid
+    ]
 
 
 def catch_up(database: EngineState, transaction: Transaction, catalog: PrivateCatalog) -> int:
