@@ -102,14 +102,17 @@ class Database(EngineState):
             ConflictError, IntegrityError: as ``Transaction.commit`` says.
             InternalError: it changed replicated tables and the database is in a cluster.
         """
-        if self.redo is not None or self.disk.is_open:
+        by_table, rows, has_files = transaction.by_table, 0, self.redo is not None or self.disk.is_open
+        for store in by_table:
+            rows += len(by_table[store].writes)
+        if has_files or rows >= BULK:
             spill_for_commit(transaction)
         if transaction.has_spilled:
             transaction.has_spilled = False
             with rehearsed_locally(self, transaction):
                 self.commit_locally(transaction)
             return
-        if self.redo is not None or self.disk.is_open:
+        if has_files:
             require_room(self, transaction)
         if transaction.catalog is not None:
             if self.in_cluster:
@@ -117,7 +120,6 @@ class Database(EngineState):
             commit_with_ddl(self, transaction, transaction.catalog)
             self._prune_if_wanted()
             return
-        by_table = transaction.by_table
         for store in by_table:
             if store.costly_indexes and not has_keys:
                 with CostlyKeys(commits.changes_of(transaction)):

@@ -289,8 +289,7 @@ def _check_growth(database: EngineState, catalog: PrivateCatalog, changes: Chang
     ]
     before = [*dropped, *(one.origin for one in rewritten)]
     after = [one.filled() if one.unbuilt is None and not one.origin.is_on_disk else one.store for one in rewritten]
-    with database.commit_lock:
-        database.check_rewrite(before, after, changes)
+    database.check_rewrite(before, after, changes)
 
 
 # On every node

@@ -202,4 +202,4 @@ def early_reference_checks(
             for one in schema_change.links.incoming.get(schema_change.stores[change.table_id], ()):
                 replaced = _replaced_parents(database, resolved, change, one, written)
                 if replaced is not None and may_remove_parents(one, writes):
-                    yield writes, replaced.early_check(SpilledMap(writes.disk))
+                    yield writes, replaced.early_check(SpilledMap(writes.spaces))

@@ -259,7 +259,8 @@ class Disk:
 
     def require_room(self, more_bytes: int = 0) -> None:
         """Raise DiskError unless `more_bytes` can be written to table files, beside the reserve."""
-        self.require_writable()
+        if self.is_open:
+            self.require_writable()
         self.reserve.expire()
         self.reserve.require(more_bytes)
 

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.range_cache import Batch
@@ -26,6 +26,13 @@ _FEW_KEYS: Final = 32
 def prefix_of(number: int) -> bytes:
     """Return the bytes with which the keys of a space begin."""
     return number.to_bytes(PREFIX_BYTES)
+
+
+class Spaces(Protocol):
+    """The place of temporary key spaces: a disk, or memory."""
+
+    def new_space(self) -> "KeySpace":
+        """Return an empty key space."""
 
 
 class Claim:

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.disk.key_space import Spaces
 from exdbsql.schema.types.codec import pack, unpack
 from exdbsql.schema.types.key_encoding import encode_key
 
@@ -11,8 +11,8 @@ from exdbsql.schema.types.key_encoding import encode_key
 class SpilledMap:
     """Maps SQL keys to packable values. Its methods are those of a dict, but it cannot list its keys."""
 
-    def __init__(self, disk: Disk) -> None:
-        self._space = disk.new_space()
+    def __init__(self, spaces: Spaces) -> None:
+        self._space = spaces.new_space()
         self._is_used = False
 
     def __bool__(self) -> bool:

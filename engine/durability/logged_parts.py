@@ -3,9 +3,11 @@
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
+from exdbsql.engine.disk.binding import HAS_ROCKSDB
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.record_file import RecordFile
 from exdbsql.engine.log.redo import SPILLED
+from exdbsql.engine.mvcc.spill.memory_spaces import MEMORY
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -25,7 +27,7 @@ class Parts:
     def writes(self, store: StoredTable | None) -> SpilledWrites:
         """Return the writes, for their table if it exists already. Raises ValueError if some are missing."""
         if self._writes is None:
-            self._writes = SpilledWrites(self.disk, store)
+            self._writes = SpilledWrites(self.disk if HAS_ROCKSDB else MEMORY, store)
             for part in self.parts:
                 self._writes.add_part(part)
             self.parts = ()

@@ -27,6 +27,7 @@ from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store
 from exdbsql.engine.mvcc.encoding.layouts import FIRST_TAG
 from exdbsql.engine.mvcc.memory.staged_rows import StagedRows, apply_in_memory
 from exdbsql.engine.mvcc.memory.store import MemoryStore
+from exdbsql.engine.mvcc.spill.memory_spaces import MEMORY
 from exdbsql.engine.mvcc.spill.spilled_entries import SpilledEntries
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.index import Index
@@ -71,7 +72,7 @@ def stage(targets: Sequence[Target], built: Mapping[Index, Build]) -> Steps[None
             batches[batch], writes.staged = writes, batch
     is_large = sum(map(len, batches.values())) > FEW_ROWS or sum(one.size for one in batches.values()) > BATCH_BYTES
     if is_large and _files_of(batches) is None:
-        files = SortedFiles(disk := targets[0].writes.disk)
+        files = SortedFiles(disk := next(iter(batches))._rows.disk)
         for space, pairs in _changes(batches):
             files.add(space, pairs)
             yield 0
@@ -171,7 +172,7 @@ def _changes(batches: Mapping["StagedBatch", SpilledWrites]) -> Iterator[tuple[K
 
 
 def _hands_over(table: StoredTable, writes: SpilledWrites) -> bool:
-    return not table.count() and writes.has_form_of(table)
+    return writes.spaces is not MEMORY and not table.count() and writes.has_form_of(table)
 
 
 def _handing_over(store: DiskStore, version: int, writes: SpilledWrites) -> Callable[[], None]:
@@ -186,7 +187,7 @@ def _as_contents(table: StoredTable, writes: SpilledWrites, stand_ins: Mapping[I
         sum(writes.build_entries(source))
         writes.entries(source).report_failure(index)
     writes.thaw()
-    contents = Contents(table, writes.disk, writes.rows.fork())
+    contents = Contents(table, writes.rows.disk, writes.rows.fork())
     contents.spaces.update({index: writes.entries(source).space.fork() for index, source in indexes.items()})
     contents.versions.count, contents.row_bytes, contents.sample = writes.row_count, writes.size, writes.sample
     return contents

@@ -16,9 +16,11 @@ from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.disk.binding import HAS_ROCKSDB, INSTALLING, require_rocksdb
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.disk.key_space import Spaces
 from exdbsql.engine.mvcc.base.advisory_work import advisory
 from exdbsql.engine.mvcc.dots.dot_moves import move_dots
 from exdbsql.engine.mvcc.moves import STEP_ROWS, Move, MoveToDisk, MoveToMemory, is_settled
+from exdbsql.engine.mvcc.spill.memory_spaces import MEMORY
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement import settings
@@ -110,6 +112,10 @@ class Placement:
         """Whether a table may be moved to disk."""
         option = self.option_of(table)
         return option == "disk" or (option == "auto" and self._database.disk.folder is not None)
+
+    def spaces_for(self, table: Table) -> Spaces:
+        """Return the place for the spilled writes to a table."""
+        return self._database.disk if self._database.disk.is_open or self.allows_disk(table) else MEMORY
 
     def wants_disk(self, table: Table, more_bytes: int = 0) -> bool:
         """Whether a table belongs on disk if it gains so many bytes."""

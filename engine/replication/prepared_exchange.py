@@ -304,7 +304,7 @@ class PreparedExchange:
         if change is not None or loses_key(old, anew):
             incoming.rows, incoming.dots = {}, {}
             if former.spilled is not None:
-                incoming.spilled = SpilledChanges(former.spilled.writes.disk, anew)
+                incoming.spilled = SpilledChanges(former.spilled.writes.rows.disk, anew)
                 old.reserved.follow(self, incoming.writes)
             for piece in former.pieces():
                 moved = moved_writes(old, anew, piece.writes(), change)

@@ -128,7 +128,7 @@ class Claims:
 def begin_hashes(writes: SpilledWrites, store: StoredTable) -> None:
     """Let staged writes keep hashes of their claims, so that certification rarely reads their parts again."""
     unique = (index for index in store.functional_indexes if index.unique)
-    writes.claim_hashes = {(index.name, tuple(index.inputs)): SpilledMap(writes.disk) for index in unique}
+    writes.claim_hashes = {(index.name, tuple(index.inputs)): SpilledMap(writes.spaces) for index in unique}
 
 
 def add_hashes(writes: SpilledWrites, batch: Writes, keys: IndexKeys) -> None:

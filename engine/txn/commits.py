@@ -307,7 +307,7 @@ def reserve(changes: Changes, holder: object, links: ForeignKeyGraph) -> list[St
             if type(writes) is SpilledWrites:
                 for one in stores:
                     if not one.exclusions:  # their check lists the reserved values
-                        one.reserved.spill(holder, writes if one is store else None, writes.disk)
+                        one.reserved.spill(holder, writes if one is store else None, writes.spaces)
         changes = [change for change in changes if change[0] not in ready]
         for store, key in relied_on(links, changes) if links else ():
             store.reserved.rely(holder, key)

@@ -236,7 +236,7 @@ def moved_writes(
 ) -> Mapping[Key, Row | None]:
     """Convert pending writes to `old` for its replacement `store`."""
     if isinstance(writes, SpilledWrites):
-        moved = SpilledWrites(writes.disk, store)
+        moved = SpilledWrites(writes.spaces, store)
         for batch in writes.batches():
             moved.update(moved_writes(old, store, batch, change))
         return moved

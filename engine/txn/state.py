@@ -21,7 +21,7 @@ from exdbsql.engine.mvcc.base.snapshots import SnapshotRegistry
 from exdbsql.engine.mvcc.old_snapshots import OldSnapshots
 from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.staged_batch import apply_spilled
+from exdbsql.engine.mvcc.staged_batch import apply_spilled, batch_in_memory
 from exdbsql.engine.mvcc.subjects import subject_of
 from exdbsql.engine.mvcc.tables.catalog import Definitions, table_of
 from exdbsql.engine.mvcc.tables.commit_dots import StoreDots, new_dots
@@ -388,6 +388,9 @@ class EngineState:
             return
         for store, writes in changes:
             if store.is_on_disk or self.placement.allows_disk(store.definition):
+                continue
+            if type(writes) is SpilledWrites and (batch := batch_in_memory(writes)) and batch.has_rows_of(store):
+                growth, allowed = growth + batch.growth, None  # The process has grown already.
                 continue
             assert store.size_of is not None
             for key, row in writes.items():

@@ -13,8 +13,8 @@ from time import monotonic, sleep, thread_time
 from typing import Final
 from weakref import WeakKeyDictionary, ref
 
+from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.base.disposal import Disposal, Footprint
-from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.memory.collector import collect_all
 
 WORTH_BYTES: Final = 4 * 2**20
@@ -22,6 +22,9 @@ WORTH_BYTES: Final = 4 * 2**20
 
 _PAUSES_S: Final = (0.01, 0.1, 1.0, 5.0)
 """Before each attempt. The statement that discarded a table holds it for a moment longer."""
+
+_AFTER_LARGE_COMMIT_S: Final = 1.0
+"""The commits that wait for the last step of a large one must not wait for the collector too."""
 
 _POLL_S: Final = 0.01
 _SNAPSHOT_POLL_S: Final = 0.1
@@ -32,7 +35,7 @@ _PAUSE_PER_WORK: Final = 10
 class Reclaimer:
     """Frees the discarded storage of one database. Its thread runs only while there is some."""
 
-    def __init__(self, engine: EngineState, release_plans: Callable[[], None]) -> None:
+    def __init__(self, engine: Engine, release_plans: Callable[[], None]) -> None:
         self._engine, self._release_plans = engine, release_plans
         self._reported: deque[tuple[ref[Disposal], int]] = deque()
         self._reported_bytes = 0
@@ -50,13 +53,17 @@ class Reclaimer:
 
     def _start_if_due(self) -> None:
         if self._reported_bytes >= self._worth_bytes() and self._running.acquire(blocking=False):
+            is_large = bool(self._engine.late_dots.committers) or self._engine.expects_staged()
             try:
-                self._engine.supervisor.start_bare("reclaimer", self._run)
+                self._engine.supervisor.start_bare("reclaimer", self._run, is_large)
             except RuntimeError:  # the interpreter is exiting, or has no thread to spare
                 self._running.release()
 
-    def _run(self) -> None:
+    def _run(self, follows_large_commit: bool) -> None:
         try:
+            if follows_large_commit:
+                with self._engine.commit_lock:
+                    self._collect_at = max(self._collect_at, monotonic() + _AFTER_LARGE_COMMIT_S)
             self._free()
         finally:
             self._running.release()

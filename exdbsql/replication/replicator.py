@@ -147,6 +147,8 @@ class Replication:
         self.on_detachment: Callable[[bool], None] = lambda is_detached: None
         """Called when `is_detached` changes."""
         self._detachment: Detachment | None = None
+        self._has_cut_short = False
+        """`close` has stopped waiting for a long entry. That fails with the database, and the next start applies it."""
         self._has_former_changes = False
         """Replicated rows were changed in a former incarnation outside of the cluster, and it is not known any more which."""
         self._save_folder: pathlib.Path | None = None
@@ -240,7 +242,11 @@ class Replication:
 
     async def listen_beside(self, clients: Fibers) -> None:
         """Run the node in the event loop of an SQL service; see :meth:`ClusterNode.listen_beside`."""
-        await self.node.listen_beside(clients, self.log.is_brief, self._engine.commit_lock.locked)
+        try:
+            await self.node.listen_beside(clients, self.log.is_brief, self._engine.commit_lock.locked)
+        except Error:
+            if not self._has_cut_short:
+                raise
 
     @property
     def holds_up_writes(self) -> bool:
@@ -445,11 +451,40 @@ class Replication:
             None if locker is None else locker.for_commit(has_ddl=transaction.catalog is not None)
         )
         name = commit_ids.current.get()
-        is_local = self._detachment is not None or not (goes_through_log(transaction) or sent is not None)
         ahead = None if self.log.early is None else self.log.early.take(transaction)
-        if is_local and self.log.early is not None:
+        if self._unknown and self._detachment is None:
+            self._resolve_unknown()
+        if self._detachment is not None or not (goes_through_log(transaction) or sent is not None):
+            self._drop_early(ahead)
+            self._commit_locally(transaction, name)
+            return
+        token = name or self._process + next(self._tokens).to_bytes(8, "big")
+        command, ahead, large = self._prepare_entry(token, transaction, sent, locks, ahead)
+        repeats = False
+        try:
+            if transaction.is_open and locks is not None:
+                locks.releases = False
+            outcome = self._submit(command, token, locks)
+            if transaction.is_open and isinstance(outcome, ConflictError):
+                repeats = attempt < _ATTEMPTS and not (locker is not None and locker.has_lost_locks)
+        finally:
+            if transaction.is_open and not repeats:
+                transaction.end()
+            if large is not None:
+                large.close()
+        self._settle(token, committed=not isinstance(outcome, Error))
+        if isinstance(outcome, Error):
+            self._drop_early(ahead)  # an entry that has lost its locks does not reach its parts
+            if not repeats:
+                raise outcome
+            self.commit(transaction, sent, attempt + 1)
+
+    def _drop_early(self, ahead: early_data.SentAhead | None) -> None:
+        if self.log.early is not None:
             self.log.early.drop(ahead)
-        if is_local and name is not None and commit_ids.is_bound(name) and transaction.has_writes:
+
+    def _commit_locally(self, transaction: Transaction, name: bytes | None) -> None:
+        if name is not None and commit_ids.is_bound(name) and transaction.has_writes:
             transaction.rollback()  # its client believes that the log has it, or nobody
             raise commit_ids.has_left()
         if self._detachment is not None:
@@ -457,14 +492,19 @@ class Replication:
                 self.storage.has_detached_changes = True
             self._detachment.commit(transaction)
             return
-        if self._unknown:
-            self._resolve_unknown()
-        if is_local:
-            if not self._is_member and self.storage is not None and isinstance(transaction, SerializableTransaction):
-                self._wait_for_earlier_incarnation(transaction)
-            transaction.commit()
-            return
-        token = name or self._process + next(self._tokens).to_bytes(8, "big")
+        if not self._is_member and self.storage is not None and isinstance(transaction, SerializableTransaction):
+            self._wait_for_earlier_incarnation(transaction)
+        transaction.commit()
+
+    def _prepare_entry(
+        self,
+        token: bytes,
+        transaction: Transaction,
+        sent: Sent | None,
+        locks: CommitLocks | None,
+        ahead: early_data.SentAhead | None,
+    ) -> tuple[bytes, early_data.SentAhead | None, ExitStack | None]:
+        """Return the command of a commit, its early data, and what a large one must close after its outcome."""
         large = logged = None
         try:
             self.require_quorum()
@@ -472,8 +512,7 @@ class Replication:
                 self.prefer_level(LOCK_EPOCHS)
             if not self._engine.sends_keys:
                 self._activate_features(transaction)
-            if self.storage is not None or self._engine.disk.is_open:
-                spill_for_commit(transaction)
+            spill_for_commit(transaction)
             if transaction.has_spilled:
                 large = ExitStack()
                 logged = large.enter_context(large_commit(self._engine, transaction))
@@ -490,36 +529,14 @@ class Replication:
                     run_cancellable(transaction, work)
                 prepared = self._prepare(token, transaction)
                 command = self._command_of(token, prepared, transaction, ahead)
-            command = self._complete_command(token, prepared, command, sent, logged)
+            return self._complete_command(token, prepared, command, sent, logged), ahead, large
         except BaseException:  # an interrupt too: nothing has been proposed
             transaction.rollback()
             self._settle(token, committed=False)
-            if self.log.early is not None:
-                self.log.early.drop(ahead)
+            self._drop_early(ahead)
             if large is not None:
                 large.close()
             raise
-        repeats = False
-        try:
-            if transaction.is_open and locks is not None:
-                locks.releases = False
-            outcome = self._submit(command, token, locks)
-            if transaction.is_open and isinstance(outcome, ConflictError):
-                repeats = attempt < _ATTEMPTS and not (locker is not None and locker.has_lost_locks)
-        finally:
-            if transaction.is_open and not repeats:
-                transaction.end()
-            if large is not None:
-                large.close()
-        if outcome is not None and isinstance(outcome, Error):
-            self._settle(token, committed=False)
-            if self.log.early is not None:  # an entry that has lost its locks does not reach its parts
-                self.log.early.drop(ahead)
-            if not repeats:
-                raise outcome
-            self.commit(transaction, sent, attempt + 1)
-        else:
-            self._settle(token, committed=True)
 
     def _prepare(self, token: bytes, transaction: Transaction, own_stages: int = 0) -> PreparedCommit:
         """Another staged commit can cause a false conflict, so a transaction without DDL stays open beside one."""
@@ -569,8 +586,7 @@ class Replication:
     ) -> bytes:
         if ahead is not None and prepared.definitions is None and ahead.arrived():
             return codec.pack(ahead.command(token, prepared.write_set))
-        if self.log.early is not None:
-            self.log.early.drop(ahead)
+        self._drop_early(ahead)
         return transaction_command(token, prepared, transaction.builds)
 
     def _load_spilled(
@@ -596,8 +612,7 @@ class Replication:
         self, token: bytes, transaction: Transaction, rows: OutgoingRows, ahead: early_data.SentAhead | None
     ) -> tuple[PreparedCommit, bytes]:
         """The parts precede the origin's checks, so that few entries lie between those and certification."""
-        if self.log.early is not None:
-            self.log.early.drop(ahead)
+        self._drop_early(ahead)
         self._engine.sends_keys = True
 
         def send_and_rehearse() -> None:
@@ -813,6 +828,7 @@ class Replication:
         self._engine.disk.is_closing = True
         self._relay.wait()
         self.node.close()
+        self._has_cut_short = self._engine.disk.is_applying
         if self._ranges is not None:
             self._ranges.close()
         self._builds.close()

@@ -16,11 +16,9 @@ from time import sleep
 from typing import Any, Final
 
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS, Writes
-from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.claims import add_hashes, begin_hashes
 from exdbsql.engine.txn.commits import changes_of
@@ -152,8 +150,7 @@ class IncomingRows:
         self._joiner = Joiner()
         self._undecoded: bytes | None = None
         self._dictionary: Dictionary | None = None
-        self._stand_ins: dict[int, StoredTable] = {}
-        self._writes: dict[int, SpilledWrites | dict[Key, Row | None]] = {}
+        self._writes: dict[int, SpilledWrites] = {}
 
     def decode_some(self, stage: Stage) -> None:
         """Decode the next few parts. One without valid rows stays undecoded, so `decode_all` fails on every node."""
@@ -187,40 +184,36 @@ class IncomingRows:
         if self._dictionary is None:
             self._dictionary = dictionary_from_wire(unpack(part))
         else:
-            for table in _batches_in(part, self._stand_ins):
+            for table in _batches_in(part):
                 (writes := self._writes_of(table.table_id)).update(table.rows)
-                if table.keys is not None and isinstance(writes, SpilledWrites):
+                if table.keys is not None:
                     add_hashes(writes, table.rows, table.keys)
 
-    def _writes_of(self, table_id: int) -> SpilledWrites | dict[Key, Row | None]:
+    def _writes_of(self, table_id: int) -> SpilledWrites:
         assert self._dictionary is not None
         if table_id not in self._writes:
             if (table := self._dictionary.table_by_id(table_id)) is None:
                 raise ProtocolError(f"a staged commit has rows of a table {table_id} that its dictionary lacks")
-            store = new_table(table, 0)
-            if self._engine.placement.allows_disk(table):
-                indexed = rebuilt(store, table, self._dictionary, {}, 0)
-                committed = self._engine.tables_by_id.get(table_id)
-                is_empty = committed is None or not committed.count()
-                writes = self._writes[table_id] = SpilledWrites(self._engine.disk, indexed, is_empty)
-                begin_hashes(writes, indexed)
-            else:
-                self._writes[table_id], self._stand_ins[table_id] = {}, store
+            indexed = rebuilt(new_table(table, 0), table, self._dictionary, {}, 0)
+            committed = self._engine.tables_by_id.get(table_id)
+            is_empty = committed is None or not committed.count()
+            self._writes[table_id] = SpilledWrites(self._engine.placement.spaces_for(table), indexed, is_empty)
+            begin_hashes(self._writes[table_id], indexed)
         return self._writes[table_id]
 
 
-def _batches_in(part: bytes, stores: Mapping[int, StoredTable]) -> Iterator[TableWrites]:
+def _batches_in(part: bytes) -> Iterator[TableWrites]:
     batches = unpack(part)
     if not isinstance(batches, list) or not all(isinstance(batch, bytes) for batch in batches):
         raise ProtocolError("invalid part of a staged commit")
     for batch in batches:
-        yield from WriteSet.from_bytes(batch, stores).tables
+        yield from WriteSet.from_bytes(batch).tables
 
 
 def _claims_in(stage: Stage, table_id: int) -> Iterator[tuple[Writes, IndexKeys]]:
     parts = filter(None, map(Joiner().add, map(stage.part, range(len(stage.parts)))))
     for part in islice(parts, 1, None):
-        for table in _batches_in(part, {}):
+        for table in _batches_in(part):
             if table.table_id == table_id and table.keys is not None:
                 yield table.rows, table.keys
 
@@ -236,8 +229,6 @@ def add_staged_rows(rest: WriteSet, outlines: list[Any], stage: Stage, writes: M
                 table, rows = tables[table_id], writes[table_id]
                 if isinstance(table.rows, MovingWrites) and isinstance(rows, SpilledWrites):
                     rows.origins = table.rows.origins
-                elif isinstance(table.rows, MovingWrites):
-                    rows = MovingWrites(rows, table.rows.origins)
                 table.rows = rows
                 claims = partial(_claims_in, stage, table_id)
                 table.staged = Staged(KeyRange(low, high, are_new), deletes, claims, bool(listed))

@@ -92,6 +92,15 @@ def test_a_folder_opens_if_no_table_uses_its_table_files():
         assert con.execute(COUNT.format("t")).fetchall() == [(3000,)]
 
 
+def test_a_staged_commit_in_the_log_needs_no_rocksdict(monkeypatch):
+    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 10)
+    with exdbsql.connect("data") as con, exdbsql.connect("data"):
+        con.execute("CREATE TABLE t WITH (storage = memory) AS SELECT generate_series(1, 500) AS n")
+        con.commit()
+    assert any(b"spill" in data for data in stored_files().values())
+    assert without_rocksdict("shell", "./data", "-tc", "SELECT count(*) FROM t").stdout == "500\n"
+
+
 class MixedCluster(LocalCluster):
     def command(self, node):
         command = super().command(node)

@@ -1,7 +1,7 @@
 """Early checks change no outcome beside DDL (R15 e).
 
-Node 0 takes a few steps of each rehearsal between two entries, and node 1 rehearses as a site does. Node 2 has no disk,
-so it makes all checks when it applies an entry. The world compares their outcomes and tables.
+Node 0 takes a few steps of each rehearsal between two entries, and node 1 rehearses as a site does. Node 2
+makes all checks when it applies an entry. The world compares their outcomes and tables.
 """
 
 from contextlib import suppress
@@ -17,6 +17,7 @@ from exdbsql.engine.builds.builder import AbandonedError, Builds, Rehearsal
 from exdbsql.engine.ddl.reference_checks import _ReplacedParents
 from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.txn.large.early_checks import Proof
+from exdbsql.replication import rehearsals
 from exdbsql.replication.large_rows import ROW_PIECES
 from exdbsql.replication.rehearsals import staged_plan_of
 from exdbsql.schema.errors import Error
@@ -43,6 +44,9 @@ RIVALS = [
     ("ALTER TABLE p ADD m int; ALTER TABLE d ADD m int; DELETE FROM p WHERE id = 2", "INSERT INTO d VALUES (2)"),
 ]
 """Each script of a pair succeeds alone, but together they break a constraint."""
+DEFERRED = """DROP TABLE d; CREATE TABLE d (id int PRIMARY KEY); INSERT INTO d VALUES (2);
+    ALTER TABLE d ADD CONSTRAINT v FOREIGN KEY (id) REFERENCES p INITIALLY DEFERRED"""
+ORPHANING = "INSERT INTO d VALUES (9)", "DELETE FROM p WHERE id = 2"
 
 
 class SteppingMachine(StagingMachine):
@@ -61,6 +65,11 @@ class SteppingMachine(StagingMachine):
     def commands_of(self, script, rng):
         self._script = script
         return self.commands_for("_run_script", rng)
+
+    def commit_open(self, count):
+        self._unsent = []
+        first = count and self._open and self._commit(self._open.pop())
+        return [first, *self._unsent] if first else []
 
     def _run_script(self, transaction, rng):
         for text in map(str.strip, self._script.split(";")):
@@ -118,9 +127,33 @@ class OvertakingWorld(World):
         return *first[:-1], *second, *first[-1:]
 
 
-def options():
+class RetimingWorld(OvertakingWorld):
+    """A foreign key becomes immediate after a transaction has deferred its check, before or after it is prepared."""
+
+    def _commands(self, machine, rng):
+        self.is_reset = not self.is_reset
+        if self.is_reset:
+            return machine.commands_of(f"{RESET}; {DEFERRED} {rng.choice(('', 'NOT VALID', 'NOT VALID'))}", rng)
+        machine._script = rng.choice(ORPHANING) + rng.choice(
+            ("", "; CREATE INDEX ON c (b)", "; ALTER TABLE p ADD m int")
+        )
+        machine._works = lambda: (machine._run_script,)
+        machine._open += filter(None, [machine._work(rng)])
+        retiming = machine.commands_of("ALTER TABLE d ALTER CONSTRAINT v NOT DEFERRABLE", rng)
+        return *retiming, *machine.commit_open(rng.randrange(2))
+
+    def client(self):
+        super().client()
+        for node in self.nodes:
+            if self.faults and node.up and node.replica.core.phase == NORMAL and not node.waiting:
+                for command in () if node.replica.core.membership.leaving else node.machine.commit_open(1):
+                    node.waiting[node.replica.submit(command)] = self.now
+                self.turn(node)
+
+
+def options(**overrides):
     return {
-        "machine": type("Stepping", (SteppingMachine,), {"_board": {}}),
+        "machine": type("Stepping", (SteppingMachine,), {"_board": {}, **overrides}),
         "ranks": (1, 1, 1),
         "kind": OvertakingWorld,
     }
@@ -128,8 +161,9 @@ def options():
 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("count", [pytest.param(4, marks=pytest.mark.slow), pytest.param(100, marks=pytest.mark.soak)])
-def test_early_checks_change_no_outcome_beside_ddl(count):
-    chosen = options()
+@pytest.mark.parametrize("overrides", [{}, {"_storage": lambda self: "memory"}], ids=["files", "memory"])
+def test_early_checks_change_no_outcome_beside_ddl(count, overrides):
+    chosen = options(**overrides)
     for seed in range(count):
         run_seed(seed, disks=seed % 4 == 1, **chosen)
     assert chosen["machine"].interrupted
@@ -152,3 +186,37 @@ def test_a_proof_that_ignores_new_children_of_replaced_parents_is_found(monkeypa
         _ReplacedParents, "early_check", lambda *given: check(*given)._replace(tolerates=lambda *_: True)
     )
     assert first_failure(range(100), lambda replica: None, **options()) is not None
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("count", [pytest.param(3, marks=pytest.mark.slow), pytest.param(15, marks=pytest.mark.soak)])
+def test_a_key_that_becomes_immediate_leaves_no_orphan(count):
+    for seed in range(count):
+        run_seed(seed, **options(_storage=lambda self: "memory") | {"kind": RetimingWorld})
+
+
+@pytest.mark.slow
+def test_a_site_outlives_a_bug_in_its_rehearsal_and_expects_it_to_be_long(monkeypatch, caplog):
+    expectations, rehearse = [], rehearsals.rehearse
+
+    def broken(engine, resolved, written, rehearsal, rows):
+        rehearse(engine, resolved, written, rehearsal, rows)
+        log = engine.expects_staged.__self__
+        if log.is_site:
+            if any(table.staged for table in rows.tables) and not log.stages.by_id:
+                expectations.append(log.expects_long())
+            raise ZeroDivisionError
+
+    monkeypatch.setattr(rehearsals, "rehearse", broken)
+    for seed in range(3):
+        run_seed(seed, **options(_storage=lambda self: "memory"))
+    assert set(expectations) == {True}
+    assert "ZeroDivisionError" in caplog.text
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(900)
+def test_a_commit_that_ignores_the_new_timing_is_found(monkeypatch):
+    monkeypatch.setattr("exdbsql.engine.ddl.resolution._children_of_deferred_keys", lambda *_: [])
+    chosen = options(_storage=lambda self: "memory") | {"kind": RetimingWorld}
+    assert first_failure(range(40), lambda replica: None, **chosen) is not None

@@ -80,6 +80,8 @@ class StagingMachine(SummaryMachine):
     No origin waits for its parts, so the last entry may also overtake them.
     """
 
+    stagers = 0, 1
+
     def __init__(self, node_id):
         super().__init__(node_id)
         self.staged_commits = 0
@@ -111,7 +113,7 @@ class StagingMachine(SummaryMachine):
 
     def _commit(self, transaction):
         stage_id, token = self._rng.randbytes(16), bytes(8) + self._rng.randbytes(8)
-        if self.node_id != 2 and self._rng.random() < 0.6:
+        if self.node_id in self.stagers and self._rng.random() < 0.6:
             for store in list(transaction.by_table):
                 spill_table(transaction, store)
             rows = staged_rows.OutgoingRows(transaction)
@@ -180,11 +182,13 @@ class RehearsingMachine(StagingMachine):
 
 
 class ResidentMachine(RehearsingMachine):
-    """Nodes 0 and 1 stage their commits for tables that stay in memory."""
+    """All tables stay in memory. Only node 0 has files for its staged commits."""
+
+    stagers = 0, 1, 2
 
     def __init__(self, node_id):
         super().__init__(node_id)
-        self.engine.placement.allows_disk = lambda table: node_id != 2
+        self.engine.placement.allows_disk = lambda table: node_id == 0
 
     def _storage(self):
         return "memory"

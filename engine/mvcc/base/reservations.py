@@ -11,8 +11,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from itertools import chain, islice, repeat
 from typing import Any
 
-from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.disk.key_space import BATCH_KEYS
+from exdbsql.engine.disk.key_space import BATCH_KEYS, Spaces
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.mvcc.base.growth import LARGE_KEYS, Staggering
 from exdbsql.engine.mvcc.base.versions import Key
@@ -21,11 +20,11 @@ from exdbsql.engine.mvcc.base.versions import Key
 class SpilledReservations:
     """One holder's reservations on disk. `relied` maps each key to itself."""
 
-    def __init__(self, disk: Disk) -> None:
-        self.disk = disk
+    def __init__(self, spaces: Spaces) -> None:
+        self.spaces = spaces
         self.keys: Collection[Key] | None = None
-        self.values = SpilledMap(disk)
-        self.relied = SpilledMap(disk)
+        self.values = SpilledMap(spaces)
+        self.relied = SpilledMap(spaces)
 
 
 class Reservations:
@@ -92,10 +91,10 @@ class Reservations:
         """Whether another holder may have reservations."""
         return any(other is not holder for other in self.holders())
 
-    def spill(self, holder: object, keys: Collection[Key] | None, disk: Disk) -> None:
+    def spill(self, holder: object, keys: Collection[Key] | None, spaces: Spaces) -> None:
         """Keep a holder's further values and referenced rows on disk. If given, `keys` has all its keys from now on."""
         if holder not in self.spilled:
-            self.spilled[holder] = SpilledReservations(disk)
+            self.spilled[holder] = SpilledReservations(spaces)
         if keys is not None:
             self.spilled[holder].keys = keys
 
@@ -138,7 +137,7 @@ class Reservations:
     def rekey(self, new_key: Callable[[Key], Key]) -> None:
         """Follow the rows to other keys. Spilled keys need `follow`."""
         for holder, one in self.spilled.items():
-            moved, one.relied = map(new_key, one.relied.values()), SpilledMap(one.disk)
+            moved, one.relied = map(new_key, one.relied.values()), SpilledMap(one.spaces)
             while batch := list(islice(moved, BATCH_KEYS)):
                 self.rely_on_all(holder, batch)
         self.keys = {new_key(key): holder for key, holder in self.keys.items()}

@@ -10,6 +10,7 @@ from contextlib import AbstractContextManager, suppress
 from itertools import chain, islice
 from typing import Any, Final
 
+from exdbsql.engine.disk.key_space import BATCH_KEYS
 from exdbsql.engine.mvcc.base.atomic import copy_of
 from exdbsql.engine.mvcc.base.disposal import Disposal
 from exdbsql.engine.mvcc.base.gc_tuning import untrack_each
@@ -77,13 +78,16 @@ class StagedRows:
         self._old: dict[Key, Row | None] = {}  # has all written keys
         self._new: dict[Key, Row] = {}
         self._deleted: list[Key] = []
-        self._growth = 0
+        self.growth = 0
         self._is_right = True
 
     def prepare(self, writes: SpilledWrites, commit_lock: AbstractContextManager[Any]) -> Steps[None]:
         """Do the long work. No lock is held between the steps. Raises the error of an index expression."""
-        for batch in writes.batches():
-            new = self._table.sharing.writes({key: row for key, row in batch.items() if row is not None}, False)
+        rest = iter((writes.originals or {}).items())
+        for batch in iter(lambda: dict(islice(rest, BATCH_KEYS)), {}) if writes.originals else writes.batches():
+            new: Mapping[Key, Row] = {key: row for key, row in batch.items() if row is not None}
+            if not writes.originals:
+                new = self._table.sharing.writes(new, False)
             self._add({**batch, **new}, new)
             yield len(batch)
         room, rebuilt = max(MOST_IN_PLACE, len(self._rows) // _BUILT_PER_CHANGED), []
@@ -109,7 +113,7 @@ class StagedRows:
         self._old.update(old)
         self._new.update(new)
         self._deleted += [key for key, row in old.items() if row is not None and key not in new]
-        self._growth += size_of(new.values()) - size_of([row for row in old.values() if row is not None])
+        self.growth += size_of(new.values()) - size_of([row for row in old.values() if row is not None])
 
     def _build(self, change: _IndexChange, rows: dict[Key, Row]) -> Steps[None]:
         change.gained = {}
@@ -148,13 +152,15 @@ class StagedRows:
                 self._is_right = True
         return self._is_right
 
-    def changes_for(self, table: StoredTable) -> dict[Index, _IndexChange] | None:
-        """Return the change of each index, or None if the batch is for other rows or indexes.
+    def has_rows_of(self, table: StoredTable) -> bool:
+        """A commit with DDL has new tables. A created or emptied one also has a new dict."""
+        rows = table.followed()
+        return rows is self._rows or not (rows or self._rows)
 
-        A commit with DDL has new tables and indexes. A created or emptied table also has a new dict.
-        """
-        rows, left, found = table.followed(), list(self._changes), {}
-        if rows is not self._rows and (rows or self._rows):
+    def changes_for(self, table: StoredTable) -> dict[Index, _IndexChange] | None:
+        """Return the change of each index, or None if the batch is for other rows or indexes."""
+        left, found = list(self._changes), {}
+        if not self.has_rows_of(table):
             return None
         for index in table._all_indexes():
             if (change := next((one for one in left if one.is_for(index)), None)) is None:
@@ -182,14 +188,14 @@ class StagedRows:
                 index.adopt(change.build.entries, change.build.disposal)
         self._change_rows(store._rows)
         table.counts.note(len(self._new), len(self._deleted), store.count() - count)
-        table.size += self._growth
+        table.size += self.growth
         store.note_growth()
         release_when_quiet()
-        return self._growth
+        return self.growth
 
 
 def apply_in_memory(store: MemoryStore, version: int, writes: SpilledWrites, staged: StagedRows | None) -> int:
     """Apply spilled writes, with their batch if it `holds` and fits. Return the growth in estimated bytes."""
     if staged is not None and (changes := staged.changes_for(store.table)) is not None:
         return staged.apply(store, version, changes)
-    return store.table.apply(store.table, version, dict(writes.items()))
+    return store.table.apply(store.table, version, dict((writes.originals or writes).items()))

@@ -1,4 +1,4 @@
-"""The writes of a large transaction to one table, on disk.
+"""The writes of a large transaction to one table, on disk or in :mod:`.memory_spaces`.
 
 Rows and index entries have the stored form of a table (:mod:`.disk.contents`), so a commit need not encode them
 again (:mod:`.staged_batch`). In a log, the writes are a series of *parts*::
@@ -22,8 +22,7 @@ from operator import add, itemgetter
 from typing import Any, Final, Protocol, cast
 from weakref import WeakKeyDictionary
 
-from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
+from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace, Spaces
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.mvcc.base.keys import value_reader
 from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
@@ -33,6 +32,7 @@ from exdbsql.engine.mvcc.encoding import conflicts
 from exdbsql.engine.mvcc.encoding.entry_keys import END, encode_bounds, encode_parts, encode_value, find_values
 from exdbsql.engine.mvcc.encoding.key_sample import KeySample
 from exdbsql.engine.mvcc.encoding.layouts import FIRST_TAG, Columns, Item, codec_of
+from exdbsql.engine.mvcc.spill.memory_spaces import MEMORY
 from exdbsql.engine.mvcc.spill.spilled_entries import SpilledEntries, identity_of
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
@@ -78,6 +78,7 @@ class SpilledWrites(LargeWrites):
         widest: the bytes of the largest row that was ever stored.
         changes: counts the calls that have changed it.
         origins: see :mod:`exdbsql.engine.txn.moved_rows`.
+        originals: the same writes as Python objects and in their own order, if they were spilled only for the commit.
         staged: the `StagedBatch` that a rehearsal has prepared for the commit, or None.
         proofs: the checks of the commit that it has made, by subject, and the batch for a table in memory.
         cascaded: for the proof of a cascade, the removed values whose children are all among these writes.
@@ -88,11 +89,12 @@ class SpilledWrites(LargeWrites):
 
     codec: RowCodec
     origins: dict[Key, Key | None] | None = None
+    originals: Writes | None = None
     staged: object = None
     open_generation: Callable[[], object] | None = None
 
-    def __init__(self, disk: Disk, store: StoredTable | None = None, is_empty: bool = True) -> None:
-        self.disk, self.rows, self.deleted = disk, disk.new_space(), disk.new_space()
+    def __init__(self, spaces: Spaces, store: StoredTable | None = None, is_empty: bool = True) -> None:
+        self.spaces, self.rows, self.deleted = spaces, spaces.new_space(), spaces.new_space()
         self.row_count = self.deletions = self.size = self.widest = self.changes = 0
         self.sample, self.skips = KeySample(), {}
         self._highest = b""  # No key above it was ever written, which saves a load in key order all lookups.
@@ -109,7 +111,7 @@ class SpilledWrites(LargeWrites):
         if store is not None:
             self._use_form(codec_of(store).to_wire(), store.definition.key_positions)
             for index in store.secondary_indexes():
-                if index.unique or (is_empty and not store.count()):
+                if index.unique or (is_empty and spaces is not MEMORY and not store.count()):
                     self.entries(index)
 
     def _use_form(self, codec: bytes, key_positions: Sequence[int]) -> None:
@@ -208,7 +210,7 @@ class SpilledWrites(LargeWrites):
         """Build the entries if they are missing, or if their `failed_row` may be outdated."""
         former = self._kept_entries(index)
         if former is None or (former.failed_row is not None and former.built_at != self.changes):
-            entries = SpilledEntries(index, self.disk.new_space())
+            entries = SpilledEntries(index, self.spaces.new_space())
             entries.built_at = self.changes
             for stored_keys, datas in self.rows.batches() if self.row_count else ():
                 entries.space.write(entries.of(stored_keys, self.decode(datas, frozenset(entries.inputs))))
@@ -304,6 +306,7 @@ class SpilledWrites(LargeWrites):
     ) -> None:
         """Compute all effects, and then write them. After a failure in between, the next change writes them again."""
         self.changes, self.staged, self.proofs, self.rejected = self.changes + 1, None, {}, {}
+        self.originals = None
         self.thaw()
         self._finish()
         marks = {self._encode(key): pack(key) for key in deleted}
@@ -380,7 +383,7 @@ class SpilledWrites(LargeWrites):
 
     def drop_derived(self) -> None:
         """Free all but the writes."""
-        self._entries, self._last, self.staged, self.claim_hashes = [], {}, None, {}
+        self._entries, self._last, self.staged, self.claim_hashes, self.originals = [], {}, None, {}, None
         self.forget_proofs()
 
     def mark_applied(self) -> None:

@@ -251,7 +251,7 @@ def _reference_checks(
     writes = written[store]
     assert isinstance(writes, SpilledWrites)
     for one in dict.fromkeys((*links.outgoing.get(store, ()), *links.incoming.get(store, ()))):
-        side = _Side(one, store, SpilledMap(writes.disk))
+        side = _Side(one, store, SpilledMap(writes.spaces))
         accepts = partial(side.accepts, written, waivers)
         yield Check(subject_of(one), (one.child, *one.parent_stores), accepts, side.tolerates, passed_at, side.scans)
 
@@ -266,7 +266,7 @@ def _reservation_checks(
     """`reserved` has the unique values of the spilled writes to `store`, and the rows that they reference."""
     writes, references = written[store], links.outgoing.get(store, ())
     assert isinstance(writes, SpilledWrites)
-    sides = [_Side(one, store, SpilledMap(writes.disk)) for one in references]
+    sides = [_Side(one, store, SpilledMap(writes.spaces)) for one in references]
     tables = [store, *(parent for one in references for parent in one.parent_stores)]
 
     def accepts(batch: Writes) -> bool:
@@ -277,7 +277,7 @@ def _reservation_checks(
         return all(side.accepts(written, waivers, batch) for side in sides)
 
     if not (any(table.exclusions for table in tables) or any(side.scans for side in sides)):
-        reserved.update({table: SpilledReservations(writes.disk) for table in tables if table not in reserved})
+        reserved.update({table: SpilledReservations(writes.spaces) for table in tables if table not in reserved})
         yield Check(
             store, tables, accepts, lambda *change: all(side.tolerates(*change) for side in sides), reserved=reserved
         )
@@ -319,7 +319,7 @@ class _Cascade:
 
     def __init__(self, reference: Reference, writes: SpilledWrites) -> None:
         # The writes hold their proofs. A cycle would keep the journal of an abandoned commit.
-        self._reference, self._writes, self._removed = reference, proxy(writes), SpilledMap(writes.disk)
+        self._reference, self._writes, self._removed = reference, proxy(writes), SpilledMap(writes.spaces)
 
     def children(self, database: "EngineState", written: Mapping[StoredTable, Writes]) -> Generator[Writes, None, None]:
         """Yield the keys of the children in a new snapshot. `tolerates` sees those that come later."""

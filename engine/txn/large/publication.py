@@ -2,10 +2,12 @@
 
 from collections.abc import Callable, Mapping
 from functools import partial
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement.sizes import added_bytes, bytes_in_memory
 from exdbsql.engine.txn.large.spilling import spill_table
@@ -20,6 +22,7 @@ MOST_UNSTAGED: Final = 10_000
 _IN_MEMORY_PER_DISK: Final = 12
 _VALUES_PER_DISK: Final = 48
 """For a table in memory, so many rows or entries, and so many logged values, count as one of them."""
+_SAMPLED_ROWS: Final = 101
 
 _COPIED_PER_WRITTEN: Final = 10
 """An altered table with spilled writes is copied. That is worth it for up to so many rows for each written one."""
@@ -27,21 +30,38 @@ _COPIED_PER_WRITTEN: Final = 10
 
 def spill_for_commit(transaction: "Transaction") -> None:
     """Spill the writes that fit in memory, but would keep the commit lock for long."""
-    total = 0
+    total, database = 0, transaction._database
     for store, overlay in transaction.by_table.items():
         if not overlay.is_spilled:
-            cost = (rows := len(overlay.writes)) * store.row_cost
+            cost = (rows := len(writes := overlay.writes)) * store.row_cost
             if not store.is_on_disk:
-                cost = cost // _IN_MEMORY_PER_DISK + rows * len(store.definition.columns) // _VALUES_PER_DISK
+                if rows > MOST_UNSTAGED + _SAMPLED_ROWS and not database.in_cluster and _keeps_entries(store, writes):
+                    cost = rows
+                cost //= _IN_MEMORY_PER_DISK
+                if database.in_cluster or database.redo is not None:
+                    cost += rows * len(store.definition.columns) // _VALUES_PER_DISK
             total += cost
-            if total > MOST_UNSTAGED and _may_stage(transaction._database, store, rows):
+            if total > MOST_UNSTAGED and _may_stage(database, store, rows):
                 run_cancellable(transaction, partial(spill_table, transaction, store))
                 total -= cost
+                # In a cluster, all nodes add the rows in the same order.
+                if type(overlay.writes) is SpilledWrites and not (store.is_on_disk or database.in_cluster):
+                    overlay.writes.originals = writes
+
+
+def _keeps_entries(store: StoredTable, writes: Writes) -> bool:
+    """Whether a sample has only updates of columns without an index."""
+    indexed = {at for index in store.secondary_indexes() for at in getattr(index, "inputs", index.positions)}
+    return store.is_committed and all(
+        row and (old := store.newest(key)) and all(row[at] is old[at] for at in indexed)
+        for key, row in islice(writes.items(), 0, None, len(writes) // _SAMPLED_ROWS)
+    )
 
 
 def _may_stage(database: "EngineState", store: StoredTable, rows: int) -> bool:
     """Below feature level 4, certification lists no staged keys, which aborts more of the other commits."""
-    if not (store.is_on_disk or (database.placement.allows_disk(store.definition) and database.has_other_writers())):
+    has_room = database.allowed_growth is None or database.placement.allows_disk(store.definition)
+    if not (store.is_on_disk or (has_room and database.has_other_writers())):
         return False
     return database.has_level_4() and (store.is_committed or store.count() < _COPIED_PER_WRITTEN * rows)
 

@@ -88,12 +88,12 @@ def must_spill(database: "EngineState", table: Table, size: int) -> bool:
 
 
 def spill_table(txn: "Transaction", store: StoredTable) -> None:
-    """Keep the writes to a table on disk from now on."""
+    """Keep the writes to a table in key spaces from now on."""
     if store.definition.partition_key is not None:  # `review` finds the leaves that get the rows.
         return
     overlay = txn.by_table.setdefault(store, Overlay(store))
     if not overlay.is_spilled:
-        writes = SpilledWrites(txn._database.disk, store)
+        writes = SpilledWrites(txn._database.placement.spaces_for(store.definition), store)
         items = iter(yielding(overlay.writes.items()))
         while batch := dict(islice(items, BATCH_KEYS)):
             writes.update(batch)

@@ -7,7 +7,10 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.ddl import rehearsal
+from exdbsql.engine.mvcc.spill.memory_spaces import MEMORY
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.placement import settings
+from exdbsql.engine.txn.large import spilling
 
 pytestmark = pytest.mark.rocksdb
 
@@ -60,12 +63,14 @@ def outcome(con, script):
     return None
 
 
-def results(seed, folder, patch, *, prepares):
+def results(seed, folder, patch, *, prepares, in_memory):
     rng, found = random.Random(seed), []
     own = rng.sample(LARGE, rng.randint(1, 2)) + rng.sample(DDL, rng.randint(0, 1))
     others = rng.sample(DDL, rng.choice((0, 0, 1))) + rng.sample(SMALL, rng.randint(1, 2))
     rng.shuffle(own)
     patch.setattr(settings, "DEFAULT", settings.StorageSettings(rng.choice(("auto", "disk"))))
+    if in_memory:  # also for a table on disk, as if it had moved since
+        patch.setattr(spilling, "SpilledWrites", lambda _, store: SpilledWrites(MEMORY, store))
     patch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 5)
     patch.setattr("exdbsql.engine.mvcc.memory.staged_rows.MOST_IN_PLACE", rng.choice((0, 1000)))
     patch.setattr(rehearsal, "FEW_ROWS", rng.choice((20, 1000)))
@@ -94,9 +99,12 @@ def results(seed, folder, patch, *, prepares):
 @pytest.mark.parametrize(
     "seed", [pytest.param(one, marks=() if one in ALWAYS else pytest.mark.soak) for one in range(2000)]
 )
-def test_a_preparation_changes_no_outcome(tmp_path, monkeypatch, seed):
+@pytest.mark.parametrize("in_memory", [False, True], ids=["files", "memory"])
+def test_a_preparation_changes_no_outcome(tmp_path, monkeypatch, seed, in_memory):
     found = []
     for prepares in (True, False):
         with monkeypatch.context() as patch:
-            found.append(results(seed, tmp_path / str(prepares), patch, prepares=prepares))
+            found.append(
+                results(seed, tmp_path / str(prepares), patch, prepares=prepares, in_memory=in_memory and prepares)
+            )
     assert found[0] == found[1]

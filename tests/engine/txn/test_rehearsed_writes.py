@@ -40,14 +40,15 @@ def run(con, script):
 
 
 on_disk = pytest.mark.parametrize("sessions", ["disk"], indirect=True)
-in_memory = pytest.mark.parametrize("sessions", ["memory", "rebuilt"], indirect=True)
+in_memory = pytest.mark.parametrize("sessions", ["memory", "rebuilt", "no files"], indirect=True)
 
 
-@pytest.fixture(params=["disk", "memory", "rebuilt"])
+@pytest.fixture(params=["disk", "memory", "rebuilt", "no files"])
 def sessions(request, tmp_path, monkeypatch):
     """The tables are on disk, or in memory with indexes that a commit changes in place or builds anew."""
     small = settings.StorageSettings("disk", spill=4000)
-    monkeypatch.setattr(settings, "DEFAULT", small if request.param == "disk" else settings.StorageSettings())
+    resident = settings.StorageSettings("memory" if request.param == "no files" else "auto")
+    monkeypatch.setattr(settings, "DEFAULT", small if request.param == "disk" else resident)
     for module in ("txn.large.publication", "placement.placement"):  # Its sample would count as a pass.
         monkeypatch.setattr(f"exdbsql.engine.{module}.added_bytes", lambda *_: 0)
     if request.param == "rebuilt":
@@ -326,7 +327,8 @@ def test_a_deferred_check_outlives_the_timing_of_its_constraint(sessions, change
 
 
 @on_disk
-def test_a_deferred_key_that_becomes_immediate_during_the_commit_is_checked(sessions, monkeypatch):
+@pytest.mark.parametrize("validity", ["", "NOT VALID"])
+def test_a_deferred_key_that_becomes_immediate_during_the_commit_is_checked(sessions, monkeypatch, validity):
     (con, other), check = sessions, ddl_commits._check_deferred
 
     def retimed(*arguments):
@@ -334,9 +336,10 @@ def test_a_deferred_key_that_becomes_immediate_during_the_commit_is_checked(sess
         check(*arguments)
         other.execute("ALTER TABLE d ALTER CONSTRAINT k NOT DEFERRABLE")
 
-    run(con, f"{DEFERRED}; BEGIN; DELETE FROM p WHERE id = 2; ALTER TABLE p ADD m int")
+    ddl = "CREATE TABLE e (n int)" if validity else "ALTER TABLE p ADD m int"
+    run(con, f"{DEFERRED} {validity}; BEGIN; DELETE FROM p WHERE id = 2; {ddl}")
     monkeypatch.setattr(ddl_commits, "_check_deferred", retimed)
-    with pytest.raises(exdbsql.IntegrityError):
+    with pytest.raises(exdbsql.ConflictError if validity else exdbsql.IntegrityError):
         con.execute("COMMIT")
 
 

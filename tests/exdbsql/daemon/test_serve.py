@@ -9,8 +9,11 @@ import socket
 import sys
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import datetime
+from functools import partialmethod
 from pathlib import Path
+from time import sleep
 from types import FrameType
 from typing import Any
 
@@ -19,19 +22,21 @@ import pytest
 
 import exdbsql as exdb
 from exdbsql.cluster.host import current_reads, read_calls
+from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.daemon import serve as server
 from exdbsql.daemon.config import NodeConfig, load_config
 from exdbsql.daemon.initialize import InitPlan, write_cluster
 from exdbsql.daemon.log_writer import Output
 from exdbsql.daemon.serve import NodeProcess, allow_clients, serve
+from exdbsql.engine.database import Database as Engine
 from forked import Popen
 from local_cluster import LocalCluster
 from loopback import free_ports
 
 
-def configured(folder: Path, *, nodes: int = 1, cluster: bool = True) -> NodeConfig:
+def configured(folder: Path, *, nodes: int = 1, cluster: bool = True, is_disk: bool = False) -> NodeConfig:
     """A configuration with ports that are free."""
-    path = write_cluster(folder, InitPlan(nodes=nodes))[0]
+    path = write_cluster(folder, InitPlan(nodes=nodes, is_disk=is_disk))[0]
     text = path.read_text().replace('"127.0.0.1:5500"', '"127.0.0.1:0"')
     for node_id, port in enumerate(free_ports(nodes)):
         text = text.replace(f'"127.0.0.1:{5600 + node_id}"', f'"127.0.0.1:{port}"')
@@ -105,6 +110,39 @@ def test_a_node_whose_terminal_closes_ends_in_good_order(tmp_path: Path) -> None
         run_with(configured(tmp_path / "nohup", cluster=False), work)
     finally:
         signal.signal(signal.SIGHUP, before)
+
+
+@pytest.mark.slow
+@pytest.mark.rocksdb
+def test_a_stop_during_a_long_entry_is_no_failure(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    config, apply = configured(tmp_path, is_disk=True), Engine.apply_ddl
+
+    def after_the_close(engine: Engine, *arguments: Any) -> object:
+        os.kill(os.getpid(), signal.SIGTERM)
+        while engine.disk.failure is None:
+            sleep(0.01)
+        return apply(engine, *arguments)
+
+    def write(address: str) -> None:
+        with suppress(exdb.OperationalError), exdb.connect(f"exdb://{address}/") as con:
+            con.execute("CREATE TABLE t WITH (storage = disk) AS SELECT 1 AS n")
+            monkeypatch.setattr(Engine, "apply_ddl", after_the_close)
+            con.commit()
+
+    def read(address: str) -> None:
+        with exdb.connect(f"exdb://{address}/") as con:
+            assert con.execute("TABLE t").fetchall() == [(1,)]
+
+    monkeypatch.setattr(ClusterNode, "close", partialmethod(ClusterNode.close, 0.1))
+    for name in (
+        "server.service.CLOSING_TIMEOUT_S",
+        "server.service.LAST_STATEMENTS_S",
+        "database.database._END_TIMEOUT_S",
+    ):
+        monkeypatch.setattr(f"exdbsql.{name}", 0.1)
+    assert run_with(config, write, signal.SIGCONT)[-1].endswith("has stopped")
+    monkeypatch.undo()
+    run_with(config, read)
 
 
 def test_a_signal_may_come_while_another_one_is_heard(tmp_path: Path) -> None:
