@@ -8,8 +8,8 @@ The commit of the shipment leaves them as gaps in the receiver's knowledge, so e
 import logging
 
 from exdbsql.engine.mvcc.dots.conflict_log import MAX_ENTRIES
-from exdbsql.engine.mvcc.dots.version_vectors import node_of
-from exdbsql.schema.distribution.dot_set import DotSet
+from exdbsql.engine.mvcc.dots.version_vectors import covers_all, node_of
+from exdbsql.schema.distribution.dot_set import NO_DOTS, DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.lexer.stored_names import without_prefixes
 
@@ -24,6 +24,20 @@ def evicted_unheard(source: int, theirs: Knowledge, ours: Knowledge) -> DotSet:
         if node_of(origin) == source and counter > (heard := ours.bound.get(origin, 0))
     }
     return DotSet(unheard)
+
+
+def doubtful_dots(source: int, theirs: Knowledge, node_id: int, ours: Knowledge) -> DotSet:
+    """Return the dots that must not count as received unless the source ships them (R10 j in docs/consensus.md).
+
+    The source also vouches for the earlier versions of rows that it no longer has. That is safe while the later version
+    can still arrive. It may be lost if this node wrote it, or the source has written and evicted it.
+    """
+    missing = theirs.offered - theirs.held - ours.received
+    lost = {origin: last for origin, last in missing.bound.items() if node_of(origin) in (source, node_id)}
+    if not lost:
+        return NO_DOTS
+    # A node that has heard of a change has also heard of its earlier versions.
+    return DotSet.up_to(ours.bound if covers_all(ours.bound, lost) else theirs.bound) - ours.received
 
 
 def replaced_warning(table: str, node: int, count: int) -> str:

@@ -46,7 +46,7 @@ from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.counter_merge import CounterMerge
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
 from exdbsql.engine.replication.merge_target import MergeTarget
-from exdbsql.engine.replication.missed_changes import evicted_unheard
+from exdbsql.engine.replication.missed_changes import doubtful_dots, evicted_unheard
 from exdbsql.engine.replication.pieces import cost_of, pieces
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.engine.replication.quarantine import Withholding
@@ -124,6 +124,7 @@ class RowMerge:
         self._filter: str | None = None
         self._target = MergeTarget(database, pending, incoming, dots, conflicts)
         self._withholding = Withholding(database, pending, incoming, dots, source)
+        self._vouched: DotSet | None = None  # by default, all that the source holds
         self._count = 0
         self._present: ScratchMap | None = None  # the keys of a complete shipment
 
@@ -169,7 +170,11 @@ class RowMerge:
         self._theirs = Causality(self._source, Knowledge.of(piece.vector), self._compile)
         self._filter = piece.row_filter
         self._check_overlap()
-        self._gain(piece.gain)
+        theirs = self._theirs.knowledge
+        if self._filter is None and theirs.is_partial:
+            doubtful = doubtful_dots(self._source, theirs, node_of(self._database.origin), self._target.knowledge())
+            self._vouched = theirs.held - doubtful
+        self._gain(theirs.passed_on(self._filter, self._vouched))
         if self._filter is None and self._theirs.knowledge.evicted:
             unheard = evicted_unheard(self._source, self._theirs.knowledge, self._dots.knowledge)
             self._incoming.evicted_unheard |= unheard
@@ -200,7 +205,7 @@ class RowMerge:
         if theirs.is_partial and changes:
             columns = columns_of(changes)
             dots = list(zip(columns.origins, columns.counters, strict=True))
-            if not theirs.held.includes_all(dots):
+            if not (theirs.held if self._vouched is None else self._vouched).includes_all(dots):
                 self._gain(theirs.passed_on(self._filter, DotSet.of(dots)))
 
     def _ours(self) -> Causality:
