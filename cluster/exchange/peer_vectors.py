@@ -105,13 +105,13 @@ class PeerVectors:
         """Count the changed rows that each node is not known to have, by (table, node id). Any thread may call."""
         known, tables = self.known, self._store.distributed_tables()
         return {
-            (table, node): self._store.count_unknown_to(table, _offered(known.get((table_id, node), {})))
+            (table, node): self._store.count_unknown_to(table, offered(known.get((table_id, node), {})))
             for node in nodes
             for table, table_id in tables.items()
         }
 
 
-def _offered(vector: Vector) -> Knowledge:
+def offered(vector: Vector) -> Knowledge:
     """Return the changes that a node has received, or that one of its row filters has excluded."""
     knowledge = Knowledge.of(vector)
     return replace(knowledge, gaps=knowledge.gaps - knowledge.offered) if knowledge.gaps else knowledge

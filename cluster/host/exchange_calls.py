@@ -5,12 +5,14 @@ from contextlib import suppress
 from typing import Any, Final, cast
 
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
+from exdbsql.cluster.exchange.peer_vectors import offered
 from exdbsql.cluster.host.listener import Listener
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.parameters import wrong
 from exdbsql.cluster.state_machine import Vector
 from exdbsql.cluster.threads.request_queue import Request
 from exdbsql.cluster.threads.waits import Wait
+from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import Progress
 from exdbsql.schema.errors import ClusterError, Error
 
@@ -141,6 +143,10 @@ class ExchangeCalls:
         else:
             peers.is_wanted = True
         return peers.unshipped(sorted(runtime.neighbours()))
+
+    def offered_to(self, node_id: int, table_id: int) -> Knowledge:
+        """The changes that do not count as unshipped, by the last known state of a node."""
+        return offered(self._listener.runtime.coordinator.peers.known.get((table_id, node_id), {}))
 
     def _exchange(
         self,

@@ -1,16 +1,18 @@
 """Tracks the version and lag of every member, on every node. Only monitoring uses the results.
 
 A node sends PROGRESS to its peers at each tick at which its log positions have changed, so an idle cluster sends
-nothing.
+nothing. A site appends the report on its exchanges when that has changed. Earlier versions ignore it.
 """
 
 from bisect import bisect_right
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from math import inf
+from time import time
 from typing import Final, NamedTuple
 
 from exdbsql.cluster.features import VERSION
+from exdbsql.cluster.host.site_reports import SiteReport
 from exdbsql.cluster.transport.frames import PROGRESS
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.errors import ProtocolError
@@ -39,6 +41,7 @@ class _Member:
     applied: int | None = None
     commit: int = 0
     sent: tuple[int, int] | None = None
+    reported: SiteReport | None = None
 
 
 class MemberProgress:
@@ -46,10 +49,14 @@ class MemberProgress:
 
     Attributes:
         known: the progress by node id. The dict is replaced and never modified, so any thread may read it.
+        reports: likewise, the last report of each site. It outlasts the connection.
+        own_reports: the reports of this node, by receiver. Any thread may replace the dict.
     """
 
     def __init__(self, node_id: int, send: Callable[[int, Frame], bool]) -> None:
         self.known = {node_id: Progress(VERSION)}
+        self.reports: dict[int, SiteReport] = {}
+        self.own_reports: dict[int, SiteReport] = {}
         self._node_id = node_id
         self._send = send
         self._sites_at = 0.0
@@ -67,6 +74,8 @@ class MemberProgress:
             raise ProtocolError("malformed progress frame")
         member = self._members.setdefault(node_id, _Member())
         member.version, member.commit, member.applied = frame[1:4]
+        if frame[4:] and (report := SiteReport.from_wire(frame[4], time())):
+            self.reports = self.reports | {node_id: report}
 
     def tick(
         self,
@@ -87,8 +96,11 @@ class MemberProgress:
             self._sites_at, sites = now + SITE_REPORT_S, ()
         for node_id in set(connected).difference(sites):
             member = self._members[node_id]
-            if member.sent != (commit, applied) and self._send(node_id, [PROGRESS, VERSION, commit, applied]):
-                member.sent = commit, applied
+            report = self.own_reports.get(node_id)
+            news = [report.to_wire(time())] if report and report != member.reported else []
+            is_due = news or member.sent != (commit, applied)
+            if is_due and self._send(node_id, [PROGRESS, VERSION, commit, applied, *news]):
+                member.sent, member.reported = (commit, applied), report
         self.known = {one: self._progress(one, head, now, one in present) for one in self._members}
 
     def _record(self, head: int, now: float) -> None:

@@ -30,7 +30,7 @@ from exdbsql.cluster.host.hosted_machine import HostedMachine
 from exdbsql.cluster.host.incarnations import RuntimeFactory, usable
 from exdbsql.cluster.host.listener import Listener
 from exdbsql.cluster.host.lock_calls import LockCalls
-from exdbsql.cluster.host.member_progress import Progress
+from exdbsql.cluster.host.member_progress import MemberProgress, Progress
 from exdbsql.cluster.host.operator_calls import OperatorCalls
 from exdbsql.cluster.host.peer_calls import PeerService
 from exdbsql.cluster.host.proposal_timeout import GRACE_S
@@ -697,6 +697,11 @@ class ClusterNode:
     def members(self) -> list[MemberInfo]:
         """All members as this node sees them, in order of id."""
         return members_of(self._runtime.status, self._runtime.silences)
+
+    @property
+    def member_progress(self) -> MemberProgress:
+        """What the members report to each other."""
+        return self._runtime.progress
 
     def progress_of(self, node_id: int) -> Progress:
         """A member's version and lag. A node that has left its cluster knows no lag."""

@@ -11,6 +11,7 @@ import textwrap
 from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import replace
+from itertools import chain
 from time import monotonic, time
 from typing import Final, Literal
 
@@ -19,6 +20,7 @@ from exdbsql.common.schedule import START_S
 from exdbsql.database.database import Database
 from exdbsql.database.node_schedule import Nodes, NodeSchedule
 from exdbsql.engine.query.filters.constants import with_parameters
+from exdbsql.monitoring.sites import report_to_hub
 from exdbsql.monitoring.status_types import ExchangeStatus
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, ConflictError, Error, InternalError, ProgrammingError
@@ -32,6 +34,9 @@ log = logging.getLogger("exdbsql.exchange")
 
 REMINDER_S: Final = 600.0
 """The log reports each kind of failure at most once in this time, for each schedule and node."""
+
+REPORT_S: Final = 2.0
+"""A site renews its report to the hub at this interval."""
 
 _PAUSES_S: Final = (0.05, 0.2, 0.8)
 """The mean pauses before an exchange is repeated, because another exchange or commit had reserved one of its rows."""
@@ -76,6 +81,7 @@ class ExchangeSchedule(NodeSchedule):
         self._logged_at: dict[tuple[int, str, bool], float] = {}
         self._logged_as_failing: set[int] = set()
         self._statuses: dict[int, ExchangeStatus] = {}
+        self._report_at = 0.0
         self.targets()
 
     def stop(self) -> None:
@@ -100,6 +106,12 @@ class ExchangeSchedule(NodeSchedule):
     def reachable(self) -> set[int]:
         """Return the connected nodes, or none while this node is joining."""
         return set() if self._database.is_joining else {one.node_id for one in self._node.active_nodes()}
+
+    def _step(self) -> float:
+        if self._node.params.hub_only and monotonic() >= self._report_at:
+            self._report_at = monotonic() + REPORT_S
+            report_to_hub(self._database.engine, self._node, chain(*self._database.statistics.exchanges.values()))
+        return super()._step()
 
     def _publish(self) -> None:
         self._database.statistics.exchanges[self._name] = tuple(self._statuses.values())

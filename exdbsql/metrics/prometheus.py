@@ -9,7 +9,7 @@ from prometheus_client.registry import Collector
 
 from exdbsql.backup.information import ScheduleStatus
 from exdbsql.cluster.core.health_states import HEALTHY, STATES
-from exdbsql.monitoring.status_types import ClusterStatus, ExchangeStatus, MemberStatus, Status, TableStatus
+from exdbsql.monitoring.status_types import ClusterStatus, ExchangeStatus, MemberStatus, SiteStatus, Status, TableStatus
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
@@ -34,6 +34,8 @@ class _StatusCollector(Collector):
             self._backup(status.backup)
         for exchange in status.exchanges:
             self._exchange(exchange)
+        for site in status.sites:
+            self._site(site)
         for task in status.failed_tasks:
             self._add("task_failures_total", task.failures, "Failures of a background task.", task=task.name)
         for table in status.tables:
@@ -132,6 +134,14 @@ class _StatusCollector(Collector):
         add("exchange_rows_total", one.rows, "Rows that scheduled exchanges transferred or evicted.")
         add("exchange_last_success_timestamp_seconds", one.last_success or 0, "Unix time of the last success, or 0.")
         add("exchange_last_failure_timestamp_seconds", one.last_failure or 0, "Unix time of the last failure, or 0.")
+
+    def _site(self, site: SiteStatus) -> None:
+        add = partial(self._add, member=str(site.node_id))
+        add("site_last_success_timestamp_seconds", site.last_success or 0, "Unix time of the last success, or 0.")
+        add("site_backlog_rows", site.backlog, "The site's changes that this node lacks.")
+        add("site_failing", site.is_failing, "Whether a schedule between the site and this node fails.")
+        for place, rows in (("hub", site.quarantined), ("site", site.quarantined_on_site)):
+            add("site_quarantined_rows", rows, "Changes from or to the site that are set aside.", place=place)
 
     def _table(self, table: TableStatus) -> None:
         add = partial(self._add, database=table.database, schema=table.schema, table=table.name, kind=table.kind)

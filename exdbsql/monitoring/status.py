@@ -20,6 +20,7 @@ from exdbsql.engine.mvcc.places import row_cache_counts
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.readiness import why_not_ready
+from exdbsql.monitoring.sites import site_statuses
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.monitoring.status_types import (
     ClusterStatus,
@@ -89,7 +90,7 @@ class MonitoredDatabase(Protocol):
 
 
 def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, tables: bool = True) -> Status:
-    """The status as the role `user` may see it. With ``tables=False``, the list of tables stays empty."""
+    """The status as the role `user` may see it. With ``tables=False``, the lists of tables and sites stay empty."""
     statistics, access = database.statistics, database.engine.dictionary.access
     cluster, role = None, "standalone"
     health, wants_clients = storage_state(database.engine), True
@@ -107,12 +108,14 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
     )
     backup = database.backups.schedule
     exchanges = tuple(chain(*statistics.exchanges.values()))
+    sites = tuple(site_statuses(database.engine, node, cluster, exchanges)) if cluster and tables else ()
     failures = PROCESS.failures | database.engine.supervisor.failures
     tasks = tuple(TaskStatus(name, *failures[name]) for name in sorted(failures))
     if not access.is_superuser(user):
         tasks = tuple(replace(one, last_error=None) for one in tasks)
         backup = backup and replace(backup, last_file=None, last_error=None)
         exchanges = tuple(replace(one, last_error=None) for one in exchanges)
+        sites = tuple(replace(one, error=None) for one in sites)
     return Status(
         database=database.name,
         version=VERSION,
@@ -124,6 +127,7 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
         health=health,
         backup=backup,
         exchanges=exchanges,
+        sites=sites,
         failed_tasks=tasks,
         oldest_snapshot=_oldest_snapshot(database),
         durable=database.storage is not None,
@@ -197,7 +201,7 @@ def _tables(database: MonitoredDatabase, user: str) -> Iterator[TableStatus]:
         identity = its_database or database.name, schema, name, store.kind.value.lower()
         place = "disk" if store.is_on_disk else "memory"
         policy = None if store.distributed is None else str(store.definition.on_conflict)
-        rules = store.definition.strict_conflicts, store.definition.on_error
+        rules, counters = (store.definition.strict_conflicts, store.definition.on_error), store.definition.counters
         if access.allows(user, ObjectKey("table", store.name), "SELECT"):
             conflicts = database.statistics.conflicts.get(store.definition.id, 0)
             figures = store.count(), estimated_bytes(store), conflicts, unshipped.get(store.name, {})
@@ -206,9 +210,11 @@ def _tables(database: MonitoredDatabase, user: str) -> Iterator[TableStatus]:
             resolved = None if store.distributed is None else store.distributed.conflicts.total
             held = () if store.distributed is None else store.distributed.conflicts.quarantine
             senders = dict(Counter(one.sender for one in held))
-            yield TableStatus(*identity, *figures, place, _disk_bytes(store), moved, policy, resolved, *rules, senders)
+            yield TableStatus(
+                *identity, *figures, place, _disk_bytes(store), moved, policy, resolved, *rules, senders, counters
+            )
         else:
-            yield TableStatus(*identity, None, None, None, {}, place, None, None, policy, None, *rules)
+            yield TableStatus(*identity, None, None, None, {}, place, None, None, policy, None, *rules, {}, counters)
 
 
 def _unshipped(engine: Engine, node: ClusterNode) -> dict[tuple[str, int], int]:

@@ -79,7 +79,7 @@ class TableStatus:
         moved_rows: the progress of a move to the other place, or None.
         on_conflict: the conflict policy of a DISTRIBUTED table.
         resolved_conflicts: its rows that have lost a conflict in an exchange on this node.
-        strict_conflicts, on_error: the table parameters.
+        strict_conflicts, on_error, counters: the table parameters.
         quarantined: the changes that this node has set aside, by the id of their sender.
     """
 
@@ -99,6 +99,7 @@ class TableStatus:
     strict_conflicts: bool = False
     on_error: str = "abort"
     quarantined: dict[int, int] = field(default_factory=dict)
+    counters: tuple[str, ...] = ()
 
 
 @lazy_dataclass(frozen=True)
@@ -179,6 +180,28 @@ class ExchangeStatus:
 
 
 @lazy_dataclass(frozen=True)
+class SiteStatus:
+    """A site as a node of the hub sees it. A figure is None until the site has reported it to this node.
+
+    Attributes:
+        last_success: since then, each scheduled SCATTER and GATHER between the two nodes has succeeded.
+        backlog: the site's own changes that this node lacked at the last report.
+        error: those of the failing schedules. Only superusers see it.
+        quarantined, quarantined_on_site: the site's changes that this node has set aside, and those that the site has.
+    """
+
+    node_id: int
+    is_connected: bool
+    is_confined: bool
+    last_success: float | None
+    backlog: int | None
+    is_failing: bool
+    error: str | None
+    quarantined: int
+    quarantined_on_site: int | None
+
+
+@lazy_dataclass(frozen=True)
 class TaskStatus:
     """A background task that has failed. Only superusers see the error."""
 
@@ -242,3 +265,4 @@ class Status:
     failed_tasks: tuple[TaskStatus, ...] = ()
     health: str = "healthy"
     oldest_snapshot: SnapshotStatus | None = None
+    sites: tuple[SiteStatus, ...] = ()

@@ -59,11 +59,12 @@ _STORAGE = (
     "ON s.database = current_database() AND s.schema = nspname AND s.name = relname"
 )
 _POLICY_OF = (
-    f"SELECT s.on_conflict, s.strict_conflicts, s.on_error = 'quarantine' FROM {_RELATIONS} "
+    f"SELECT s.on_conflict, s.strict_conflicts, s.on_error = 'quarantine', array_to_string(s.counters, ', ') FROM {_RELATIONS} "
     "JOIN jsonb_to_recordset(exdb_status()::jsonb -> 'tables') "
-    "AS s(database text, schema text, name text, on_conflict text, strict_conflicts boolean, on_error text) "
+    "AS s(database text, schema text, name text, on_conflict text, strict_conflicts boolean, on_error text, counters text[]) "
     "ON s.database = current_database() AND s.schema = nspname AND s.name = relname "
-    "WHERE c.oid = CAST(:relation AS regclass) AND (s.on_conflict <> 'error' OR s.strict_conflicts OR s.on_error <> 'abort')"
+    "WHERE c.oid = CAST(:relation AS regclass) "
+    "AND (s.on_conflict <> 'error' OR s.strict_conflicts OR s.on_error <> 'abort' OR s.counters <> '{}')"
 )
 _SEQUENCES = _Kind(
     "sequence",
@@ -326,9 +327,12 @@ def _describe_relation(context: Context, kind: _Kind, name: str, listed: Result)
         context.output.line(f'View "{name}"')
     else:
         (of_kind,) = (row[column_of(listed, "kind")] for row in listed.rows if row[column_of(listed, "table")] == name)
-        for policy, is_strict, holds in _ask(context, _POLICY_OF, name) if of_kind.lower() == "distributed" else ():
+        for policy, is_strict, holds, counters in (
+            _ask(context, _POLICY_OF, name) if of_kind.lower() == "distributed" else ()
+        ):
             of_kind += f", on conflict {visible(policy)}" + (", strict conflicts" if is_strict else "")
             of_kind += ", quarantine" if holds else ""
+            of_kind += f", counters {visible(counters)}" if counters else ""
         context.output.line(f'{"Materialized view" if query else "Table"} "{name}" ({of_kind})')
     rows = [
         (column, type_name, "not null" if not_null else "", _default(default, identity, generated), comment or "")

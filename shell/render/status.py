@@ -38,6 +38,7 @@ def status_lines(status: Document, previous: Document | None = None) -> Iterator
         yield from _table([_member(member) for member in status["cluster"]["members"]])
     yield from _table(_tables(status))
     yield from _exchanges(status.get("exchanges", ()))  # a node of an earlier version lacks the field
+    yield from _sites(status.get("sites", ()))
     yield from _table([_slow(statement) for statement in status["slow_statements"][:SLOW_SHOWN]])
 
 
@@ -147,6 +148,22 @@ def _tables(status: Document) -> list[Document]:
 def _place(table: Document) -> str:
     moved = table["moved_rows"]
     return f"{table['storage']}" + ("" if moved is None else f", {moved / max(table['rows'], 1):.0%} moved")
+
+
+def _sites(sites: Sequence[Document]) -> Iterator[str]:
+    yield from _table([_site(one) for one in sites])
+    yield from (visible(f"site {one['node_id']}: {one['error']}") for one in sites if one["error"])
+
+
+def _site(one: Document) -> Document:
+    state = "FAILED" if one["is_failing"] else "ok" if one["last_success"] else "waiting"
+    figures = "backlog", "quarantined", "quarantined_on_site"
+    return {
+        "site": one["node_id"],
+        "state": state if one["is_connected"] else "offline",
+        "last success": _time(one["last_success"]) if one["last_success"] else "none yet",
+        **{name.replace("_", " "): "?" if one[name] is None else one[name] for name in figures},
+    }
 
 
 def _exchanges(exchanges: Sequence[Document]) -> Iterator[str]:

@@ -1,5 +1,6 @@
 """The status page in Chromium, and /metrics in promtool. Both programs must be on the PATH."""
 
+import json
 import re
 import shutil
 import subprocess
@@ -17,6 +18,7 @@ from exdbsql.metrics import serve_http
 from exdbsql.monitoring.status_types import ExchangeStatus
 from local_cluster import running
 from loopback import free_ports
+from tests.exdbsql.troubled_sites import troubled_sites
 
 FLAGS = ["--disable-gpu", "--disable-quic", "--disable-background-networking", "--disable-component-update"]
 MARKUP = "<img src=x onerror=alert(1)></td><script>alert(2)</script>"
@@ -122,6 +124,34 @@ def test_names_and_sql_stay_text_and_fit_a_narrow_screen(page, database):
         page.get_by_text(query).select_text()
         expect(page.locator("#updated")).not_to_have_text(page.locator("#updated").inner_text())
         assert page.evaluate("getSelection().toString()") == query
+
+
+def test_the_page_and_the_alerts_show_troubled_sites(page, tmp_path):
+    with troubled_sites(tmp_path, MARKUP) as chain, serve_http(chain.made.databases[0], "127.0.0.1:0") as http:
+        page.goto(http.url)
+        rows = page.locator("#sites tbody tr")
+        expect(rows).to_contain_text(["Node 3 confinedFailedNone yet20" + MARKUP, "s ago11", "Node 1 confinedOK"])
+        expect(page.get_by_role("alert")).to_contain_text("Exchanges fail for 1 site.")
+        expect(page.get_by_role("alert")).to_contain_text("Rows of 1 site are quarantined.")
+        expect(page.locator("img, script")).to_have_count(2)
+        page.screenshot(path=tmp_path / "wide.png", full_page=True)
+        page.set_viewport_size({"width": 340, "height": 700})
+        assert page.evaluate("document.documentElement.scrollWidth") == 340
+        page.locator("#hub").screenshot(path=tmp_path / "narrow.png")
+        chain.run(3, "INSERT INTO price SELECT generate_series(2, 10001)")
+        expect(rows.first).to_contain_text("10,002")
+        samples = re.findall(r"^(exdbsql_site_\S+) (\S+)", get(http.url + "metrics").text, re.MULTILINE)
+    alerts = {"SiteExchangesAreOverdue": 3, "SiteExchangeFails": 3, "SiteHasBacklog": 3, "SiteRowsAreQuarantined": 2}
+    firing = [{"labels": f'{{alertname="{name}",member="{site}"}}', "value": 1} for name, site in alerts.items()]
+    query = 'sum by (alertname, member) (ALERTS{alertstate="firing"})'
+    test = {
+        "interval": "1m",
+        "input_series": [{"series": name, "values": f"{float(value):f}+0x90"} for name, value in samples],
+        "promql_expr_test": [{"expr": query, "eval_time": "80m", "exp_samples": firing}],
+    }
+    rules = Path(__file__).parents[2] / "docs/site-alerts.yml"
+    (tmp_path / "test.yml").write_text(json.dumps({"rule_files": [str(rules)], "tests": [test]}), encoding="utf-8")
+    subprocess.run(["promtool", "test", "rules", tmp_path / "test.yml"], check=True)
 
 
 def test_a_login_lasts_until_the_password_changes(page, database):

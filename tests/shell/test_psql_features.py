@@ -67,6 +67,8 @@ def test_variables_from_the_command_line_and_an_unknown_command():
 def test_describe_shows_the_conflict_policy():
     done = run("CREATE DISTRIBUTED TABLE t (a int) WITH (on_conflict = 'greatest(a)');\n\\d t")
     assert 'Table "t" (distributed, on conflict greatest(a))' in done.stdout
+    done = run("CREATE DISTRIBUTED TABLE t (a int NOT NULL) WITH (counters = a);\n\\d t")
+    assert "on conflict error, counters a)" in done.stdout
 
 
 @pytest.mark.parametrize(("name", "shown"), [("public.t", "t"), ('"App".t', "App.t")])

@@ -1,8 +1,8 @@
 // Polls the node's status and shows whether the node is ready.
 
 import { drawCharts, record, recordGap } from "./charts.js";
-import { badge, capitalized, duration, element, show, time } from "./elements.js";
-import { backupHasFailed, exchangeName, showSections } from "./sections.js";
+import { badge, capitalized, count, duration, element, show, time } from "./elements.js";
+import { backupHasFailed, exchangeName, hasQuarantine, showSections } from "./sections.js";
 
 const INTERVAL_MS = 1000;
 const TIMEOUT_MS = 5000;
@@ -53,7 +53,7 @@ function showStatus(status) {
   drawCharts();
 }
 
-function* notices({ ready, why_not_ready, cluster, backup, exchanges, discarded_files, failed_tasks }) {
+function* notices({ ready, why_not_ready, cluster, backup, exchanges, sites, discarded_files, failed_tasks }) {
   const offline = cluster?.members.filter((member) => member.state === "offline") ?? [];
   if (!ready) {
     const detail = cluster?.waits_for ? `It waits for ${cluster.waits_for}.` : "";
@@ -72,6 +72,10 @@ function* notices({ ready, why_not_ready, cluster, backup, exchanges, discarded_
   if (backupHasFailed(backup)) {
     yield notice("warn", `The backup at ${time(backup.last_failure)} failed.`, capitalized(backup.last_error ?? ""));
   }
+  const failing = sites.filter(({ is_failing }) => is_failing).length;
+  if (failing) yield notice("warn", `Exchanges fail for ${count(failing, "site")}.`, "See the list of sites.");
+  const held = sites.filter(hasQuarantine).length;
+  if (held) yield notice("warn", `Rows of ${count(held, "site")} are quarantined.`, "exdb_quarantine has the reasons.");
   for (const one of exchanges.filter(({ is_failing }) => is_failing)) {
     yield notice("warn", `${exchangeName(one)} failed (${one.schedule}).`, capitalized(one.last_error ?? ""));
   }

@@ -1,10 +1,13 @@
-// Renders the summary, the nodes, the tables, the scheduled exchanges and the slow statements of a status.
+// Renders the summary, the nodes, the sites, the tables, the scheduled exchanges and the slow statements of a status.
 
 import { UNKNOWN, badge, bytes, capitalized, count, duration, element, muted, number, show, time } from "./elements.js";
 
 const KINDS = ["replicated", "distributed", "local"];
 const NODE_COLUMNS = {
   Node: "", State: "", Address: "", Version: "", Rank: "number", Applied: "number", Lag: "number",
+};
+const SITE_COLUMNS = {
+  Site: "", State: "", "Last success": "", Backlog: "number", Quarantined: "number", Error: "wrap",
 };
 const TABLE_COLUMNS = { Name: "wrap", Rows: "number", Size: "number", Conflicts: "number" };
 const EXCHANGE_COLUMNS = {
@@ -17,6 +20,9 @@ export function showSections(status) {
   for (const id of ["cluster", "lag-card"]) document.getElementById(id).hidden = !cluster;
   show("summary", ...(cluster ? clusterCards(cluster) : []), ...nodeCards(status), backupCard(status));
   if (cluster) show("nodes", table(NODE_COLUMNS, [element("tbody", "", ...cluster.members.map(memberRow))]));
+  document.getElementById("hub").hidden = !status.sites.length;
+  const sites = [...status.sites].sort((one, other) => urgency(other) - urgency(one));
+  show("sites", table(SITE_COLUMNS, [element("tbody", "", ...sites.map((one) => siteRow(one, status.taken_at)))]));
   show("tables", status.tables.length ? tablesByKind(status) : muted("The database has no tables."));
   document.getElementById("schedules").hidden = !status.exchanges.length;
   show("exchanges", table(EXCHANGE_COLUMNS, [element("tbody", "", ...status.exchanges.map(exchangeRow))]));
@@ -24,12 +30,14 @@ export function showSections(status) {
   show("slow", ...(slow.length ? slow : [muted("No statement has been slow since the node started.")]));
 }
 
+const ago = (seconds) => `${duration(Math.max(1, Math.round(seconds)))} ago`;
+
 function card(title, figure, detail, tone = "") {
   return element("section", "", element("h2", "", title), element("p", `figure ${tone}`, figure), muted(detail));
 }
 
 function clusterCards({ quorum, members, leader, term }) {
-  const ranks = members.map((member) => (member.counts ? member.rank : 0)).join(" + ");
+  const ranks = members.filter(({ rank }) => rank).map((member) => (member.counts ? member.rank : 0)).join(" + ");
   const sum = `Ranks ${ranks}\n${quorum.needed_rank} needed`;
   const tone = quorum.present_rank < quorum.total_rank ? "warn" : "good";
   return [
@@ -61,7 +69,7 @@ export const backupHasFailed = (backup) => (backup?.last_failure ?? 0) > (backup
 
 function backupCard({ backup, taken_at }) {
   if (!backup) return card("Last backup", UNKNOWN, "No schedule on this node");
-  const age = backup.last_success && `${duration(Math.max(1, Math.round(taken_at - backup.last_success)))} ago`;
+  const age = backup.last_success && ago(taken_at - backup.last_success);
   const counts = `${number(backup.successes)} written, ${number(backup.failures)} failed`;
   return card("Last backup", age || "None yet", counts, backupHasFailed(backup) ? "bad" : "");
 }
@@ -98,6 +106,28 @@ function memberState({ state, silent_s, counts, health }) {
   if (health && health !== "healthy") return badge("bad", capitalized(health));
   if (silent_s) return badge("warn", `Silent for ${duration(silent_s)}`);
   return counts ? badge("good", "Active") : badge("warn", "Active, not counted");
+}
+
+export const hasQuarantine = (site) => Boolean(site.quarantined || site.quarantined_on_site);
+const urgency = (site) => 4 * site.is_failing + 2 * hasQuarantine(site) + !site.is_connected;
+
+function siteRow(site, now) {
+  const there = site.quarantined_on_site ? ` here, ${number(site.quarantined_on_site)} on the site` : "";
+  return row(SITE_COLUMNS, [
+    [element("b", "", `Node ${site.node_id}`), muted(site.is_confined ? " confined" : " trusted")],
+    siteState(site),
+    site.last_success ? ago(now - site.last_success) : "None yet",
+    number(site.backlog),
+    number(site.quarantined) + there,
+    site.error ? element("bdi", "", site.error) : [],
+  ]);
+}
+
+function siteState(site) {
+  if (!site.is_connected) return badge("bad", "Offline");
+  if (site.is_failing) return badge("bad", "Failed");
+  if (hasQuarantine(site)) return badge("warn", "Quarantine");
+  return site.last_success ? badge("good", "OK") : badge("", "Waiting");
 }
 
 function tablesByKind({ tables, cluster, database }) {

@@ -1,0 +1,24 @@
+# Prometheus alerting rules for the nodes of a hub. Adjust the limits to the schedules and links of your sites.
+groups:
+  - name: exdbsql-sites
+    rules:
+      - alert: SiteExchangesAreOverdue
+        expr: time() - max by (job, member) (exdbsql_site_last_success_timestamp_seconds) > 3600
+        for: 10m
+        annotations:
+          summary: "Site {{ $labels.member }} has not completed its exchanges for an hour"
+      - alert: SiteExchangeFails
+        expr: max by (job, member) (exdbsql_site_failing) == 1
+        for: 10m
+        annotations:
+          summary: "A schedule of site {{ $labels.member }} fails; the status page has the error"
+      - alert: SiteHasBacklog
+        expr: min by (job, member) (exdbsql_site_backlog_rows) > 10000
+        for: 10m
+        annotations:
+          summary: "Site {{ $labels.member }} has {{ $value }} unshipped rows"
+      - alert: SiteRowsAreQuarantined
+        expr: max by (job, member, place) (exdbsql_site_quarantined_rows) > 0
+        for: 10m
+        annotations:
+          summary: "Rows of site {{ $labels.member }} are quarantined on the {{ $labels.place }}; see exdb_quarantine there"

@@ -1,0 +1,82 @@
+"""The exchanges of sites: a site summarises its own, and a node of the hub lists all sites."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from exdbsql.cluster.host.site_reports import SiteReport
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.mvcc.dots.version_vectors import node_of
+from exdbsql.monitoring.status_types import ClusterStatus, ExchangeStatus, SiteStatus
+from exdbsql.schema.distribution.knowledge import Knowledge
+
+if TYPE_CHECKING:
+    from exdbsql.cluster.host.node import ClusterNode
+
+
+def report_to_hub(engine: Engine, node: "ClusterNode", exchanges: Iterable[ExchangeStatus]) -> None:
+    """Tell each node about the schedules that name it, once one of them has run."""
+    held = _quarantined(engine).total()
+    node.member_progress.own_reports = {
+        peer: SiteReport(_last_success(own), _backlog(engine, node, peer), held, _error(own))
+        for peer, own in _by_node(exchanges).items()
+        if any(one.successes or one.failures for one in own)
+    }
+
+
+def site_statuses(
+    engine: Engine, node: "ClusterNode", cluster: ClusterStatus, exchanges: Iterable[ExchangeStatus]
+) -> Iterator[SiteStatus]:
+    """Combine the reports of the sites with this node's own schedules and quarantines."""
+    if node.params.hub_only:
+        return
+    reports, admissions = node.member_progress.reports, engine.dictionary.access.admissions
+    held, scheduled = _quarantined(engine), _by_node(exchanges)
+    sites = {*node.status().sites, *reports, *admissions, *held, *scheduled}
+    for member in cluster.members:
+        if (site := member.node_id) in sites and not member.rank:
+            report, own = reports.get(site), scheduled.get(site, [])
+            error = _error(own) or (report.error if report else "")
+            yield SiteStatus(
+                node_id=site,
+                is_connected=member.state == "active",
+                is_confined=site in admissions,
+                last_success=_last_success(own, *([report.last_success] if report else [])),
+                backlog=report.backlog if report else None,
+                is_failing=bool(error),
+                error=error or None,
+                quarantined=held[site],
+                quarantined_on_site=report.quarantined if report else None,
+            )
+
+
+def _by_node(exchanges: Iterable[ExchangeStatus]) -> dict[int, list[ExchangeStatus]]:
+    found = defaultdict(list)
+    for one in exchanges:
+        found[one.node_id].append(one)
+    return found
+
+
+def _last_success(exchanges: Sequence[ExchangeStatus], *others: float | None) -> float | None:
+    """The oldest counts, because a working GATHER must not hide a failing SCATTER."""
+    times = *others, *(one.last_success for one in exchanges if one.command != "evict")
+    return min((one or 0 for one in times), default=0) or None
+
+
+def _error(exchanges: Sequence[ExchangeStatus]) -> str:
+    return "; ".join(f"{one.schedule}: {one.last_error}" for one in exchanges if one.is_failing)
+
+
+def _quarantined(engine: Engine) -> Counter[int]:
+    tables = filter(None, [store.distributed for store in list(engine.tables.values())])
+    return Counter(one.sender for dots in tables for one in dots.conflicts.quarantine)
+
+
+def _backlog(engine: Engine, node: "ClusterNode", peer: int) -> int:
+    total = 0
+    for store in list(engine.tables.values()):
+        if (dots := store.distributed) is not None:
+            foreign = {origin: last for origin, last in dict(dots.vector).items() if node_of(origin) != node.node_id}
+            known = node.exchange.offered_to(peer, store.definition.id)
+            total += engine.exchange.count_unknown_to(store.name, known | Knowledge(foreign))
+    return total
