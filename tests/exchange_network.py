@@ -93,9 +93,12 @@ class Network:
     def deliver(self, sender, receiver):
         self.hosts[receiver].coordinator.received(sender, self.frames[sender, receiver].popleft())
 
+    def verdict(self, node_id, operation, commit):
+        return self.verdicts.setdefault(operation, commit)
+
     def _decide(self):
         proposer, operation, commit, done = self.proposals.popleft()
-        verdict = self.verdicts.setdefault(operation, commit)
+        verdict = self.verdict(proposer.id, operation, commit)
         for host in self.hosts.values():
             host.coordinator.verdict(operation, verdict)
         if self.hosts[proposer.id] is proposer:

@@ -151,7 +151,7 @@ def with_own_totals(store: StoredTable, change: Change, own: Mapping[int, int], 
             totals[run] = total._replace(overrides=min(total.overrides, (known.overrides if known else 0) + 1))
         elif known is not None:
             cleared = total if total[2:] <= known[2:] else known.deleted() if may_delete else known
-            totals[run] = Total(*min(total[:2], known[:2]), *cleared[2:])
+            totals[run] = Total._make(min(total[:2], known[:2]) + cleared[2:])
     kept = {run: total for run, total in {**stored.totals, **totals}.items() if node_of(run[0]) == node_of(origin)}
     if len(Tally(kept).to_bytes()) > MAX_OWN_BYTES:
         message = f"the counter totals of one node exceed {MAX_OWN_BYTES >> 10} kB in a row of table {store.name}"

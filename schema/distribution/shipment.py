@@ -90,7 +90,7 @@ def columns_of(changes: Sequence[Change]) -> ChangeColumns:
     """The same changes by column."""
     if isinstance(changes, ChangeColumns):
         return changes
-    keys, rows, origins, counters = ([change[at] for change in changes] for at in range(4))
+    keys, rows, origins, counters = (list[Any]([change[at] for change in changes]) for at in range(4))
     lineages = [change[4] if len(change) == 5 else 0 for change in changes]
     return ChangeColumns(keys, rows, origins, counters, lineages if any(lineages) else ())
 
@@ -112,11 +112,6 @@ class TableShipment:
     form: str = ""
     more: bool = False
     row_filter: str | None = None
-
-    @property
-    def gain(self) -> Knowledge:
-        """What the receiver of all pieces adds to its knowledge."""
-        return Knowledge.of(self.vector).passed_on(self.row_filter)
 
 
 class Inventory(NamedTuple):

@@ -1,11 +1,10 @@
 """Each change of a counter counts once, on all nodes (R10 i)."""
 
-from collections import Counter
-
 import pytest
 
 from exdbsim.checks import Violation
 from exdbsim.counting import Counting
+from exdbsim.runs import counts_of
 from exdbsql.engine.mvcc.dots.tallies import Counters, Tally, Total
 from exdbsql.engine.replication.counter_merge import CounterMerge
 
@@ -19,7 +18,7 @@ from exdbsql.engine.replication.counter_merge import CounterMerge
     ],
 )
 def test_counters_add_up(seeds):
-    assert sum((Counting(seed).run() for seed in seeds), Counter()).keys() >= {"evicted", "restores"}
+    assert counts_of("counters", seeds).keys() >= {"evicted", "restores"}
 
 
 def continues_a_returned_run(counters, origin, counter, former, *change, next_dot=Counters.next_dot):

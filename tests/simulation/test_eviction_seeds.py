@@ -4,6 +4,7 @@ import pytest
 
 from exdbsim.checks import Violation
 from exdbsim.evictions import CascadeWorld, EvictionWorld
+from exdbsim.runs import counts_of
 from exdbsql.cluster.exchange.evict import Evict
 from exdbsql.engine.replication import eviction
 from exdbsql.engine.replication.causality import Causality
@@ -22,7 +23,7 @@ def all_dots(*_):
 
 @pytest.mark.parametrize("seeds", [12, pytest.param(600, marks=pytest.mark.soak)])
 def test_every_row_keeps_a_copy(seeds):
-    assert sum(EvictionWorld(seed).run().evicted for seed in range(seeds)) > 3 * seeds
+    assert counts_of("evictions", range(seeds))["evicted"] > 3 * seeds
 
 
 @pytest.mark.slow
@@ -46,7 +47,7 @@ def test_a_broken_rule_is_found(monkeypatch, owner, name, broken, says):
 
 @pytest.mark.parametrize("seeds", [8, pytest.param(400, marks=pytest.mark.soak)])
 def test_a_cascade_leaves_no_orphan(seeds):
-    assert sum(CascadeWorld(seed).run().evicted for seed in range(seeds)) > seeds
+    assert counts_of("cascades", range(seeds))["evicted"] > seeds
 
 
 @pytest.mark.soak

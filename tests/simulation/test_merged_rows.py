@@ -1,12 +1,11 @@
 """A site that only sends can go on changing a row that the hub has merged with another one."""
 
 from contextlib import closing
-from random import Random
 
 import pytest
 
 from exdbsim.partial_replicas import PartialReplicas
-from exdbsim.replica_network import Network
+from exdbsim.replica_network import ReplicaNetwork
 from exdbsql.engine.replication import pieces
 from exdbsql.schema.errors import ConflictError
 
@@ -15,7 +14,7 @@ from exdbsql.schema.errors import ConflictError
 def world(request, tmp_path, monkeypatch):
     monkeypatch.setattr(pieces, "PIECE_ROWS", request.param)
     made = PartialReplicas(0)
-    with closing(Network(tmp_path, 3, Random(0), is_star=True)) as made.network:
+    with closing(ReplicaNetwork(made, tmp_path, 3, is_star=True)) as made.network:
         made.nodes = made.network.nodes
         for node in made.nodes:
             node.con.execute("CREATE DISTRIBUTED TABLE t (id int, site int, version int, PRIMARY KEY (id, site))")
@@ -69,7 +68,7 @@ def test_the_site_with_the_greatest_value_deletes_its_row(world):
 
 def test_the_winner_of_a_conflict_does_not_replace_an_evicted_row(tmp_path):
     world = PartialReplicas(2)
-    with closing(Network(tmp_path, 4, Random(0), is_star=False)) as world.network:
+    with closing(ReplicaNetwork(world, tmp_path, 4, is_star=False)) as world.network:
         hub, site, *others = world.nodes = world.network.nodes
         for node in world.nodes:
             node.con.execute(
@@ -90,7 +89,7 @@ def test_the_winner_of_a_conflict_does_not_replace_an_evicted_row(tmp_path):
 
 def test_a_version_that_returns_after_a_restore_is_reported_over_an_evicted_row(tmp_path):
     world = PartialReplicas(0)
-    with closing(Network(tmp_path, 3, Random(0), is_star=False)) as world.network:
+    with closing(ReplicaNetwork(world, tmp_path, 3, is_star=False)) as world.network:
         hub, site, other = world.nodes = world.network.nodes
         for node in world.nodes:
             node.con.execute("CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, site int, version int)")

@@ -1,13 +1,12 @@
 """The newest change wins everywhere, in whatever order row filters bring the versions of a row."""
 
 from contextlib import closing
-from random import Random
 
 import pytest
 
 from exdbsim.newest_under_filters import NewestUnderFilters, filter_of
 from exdbsim.partial_replicas import dots_of
-from exdbsim.replica_network import Network
+from exdbsim.replica_network import ReplicaNetwork
 
 
 @pytest.mark.parametrize(
@@ -21,7 +20,7 @@ def test_the_newest_change_wins(seeds):
 @pytest.fixture
 def world(tmp_path):
     made = NewestUnderFilters(0)
-    with closing(Network(tmp_path, 4, Random(0), is_star=False)) as made.network:
+    with closing(ReplicaNetwork(made, tmp_path, 4, is_star=False)) as made.network:
         made.nodes = made.network.nodes
         for node in made.nodes:
             node.engine.clock_us = made.nodes[0].engine.clock_us

@@ -1,6 +1,5 @@
 """Nodes converge and lose no row under row filters, eviction, policies, restores and DDL."""
 
-from collections import Counter
 from unittest.mock import patch
 
 import pytest
@@ -8,18 +7,19 @@ import pytest
 from exdbsim.broken_knowledge import BUGS
 from exdbsim.checks import Violation
 from exdbsim.partial_replicas import PartialReplicas
+from exdbsim.runs import counts_of
 
 
 @pytest.mark.parametrize(
     "seeds",
     [
         range(7),
-        pytest.param([*range(7, 50), 113, 149, 304, 557], marks=pytest.mark.slow),
-        *(pytest.param(range(first, first + 100), marks=pytest.mark.soak) for first in range(50, 850, 100)),
+        pytest.param([*range(7, 50), 113, 149, 304, 557, 926], marks=pytest.mark.slow),
+        *(pytest.param(range(first, first + 100), marks=pytest.mark.soak) for first in (*range(50, 850, 100), 1000)),
     ],
 )
 def test_partial_replicas_converge(seeds):
-    counts = sum((PartialReplicas(seed).run() for seed in seeds), Counter())
+    counts = counts_of("partial", seeds)
     assert counts.keys() == {"conflicts", "evicted", "restores"}
 
 
@@ -51,5 +51,5 @@ def violation_of(seed):
     try:
         PartialReplicas(seed).run()
     except Violation as violation:
-        return str(violation).splitlines()[0]
+        return str(violation)
     return ""

@@ -1,11 +1,10 @@
 """Tables with a conflict policy converge to the expected rows."""
 
-from collections import Counter
-
 import pytest
 
 from exdbsim.checks import Violation
 from exdbsim.policy_world import BUGS, PolicyWorld
+from exdbsim.runs import counts_of
 
 
 @pytest.mark.parametrize(
@@ -17,7 +16,7 @@ from exdbsim.policy_world import BUGS, PolicyWorld
     ],
 )
 def test_the_nodes_converge(seeds):
-    resolved = sum((PolicyWorld(seed).run() for seed in seeds), Counter())
+    resolved = counts_of("policies", seeds)
     assert resolved["newest"] and resolved["greatest(n)"]
 
 

@@ -1,11 +1,10 @@
 """R13: the keys of LOCAL and DISTRIBUTED tables are unique, and nodes have them offline."""
 
-from collections import Counter
-
 import pytest
 
 from exdbsim.checks import Violation
 from exdbsim.range_world import RangeWorld
+from exdbsim.runs import counts_of
 from exdbsql.engine.replication import snapshot_import
 from exdbsql.replication.ranges import grants
 from exdbsql.replication.ranges.own_ranges import OwnRanges
@@ -13,23 +12,14 @@ from exdbsql.replication.ranges.sizes import RangedSequence
 from exdbsql.replication.ranges.stock import Stock
 
 
-def counts_of(seeds):
-    counts = Counter()
-    for seed in seeds:
-        world = RangeWorld(seed)
-        world.run()
-        counts += world.counts
-    return counts
-
-
 def test_seeds():
-    counts = counts_of(range(20))
+    counts = counts_of("ranges", range(20))
     assert counts["values"] > 10_000 and counts["copies"] and counts["failed writes"]
 
 
 @pytest.mark.soak
 def test_many_seeds():
-    assert counts_of(range(20, 500))["values"] > 200_000
+    assert counts_of("ranges", range(20, 500))["values"] > 200_000
 
 
 def trusts_an_older_copy(stock, holding, sequence, follow=Stock._follow_holding):
@@ -60,4 +50,4 @@ def test_a_broken_rule_is_detected(monkeypatch, name):
     *patch, symptom = BROKEN[name]
     monkeypatch.setattr(*patch)
     with pytest.raises(Violation, match=symptom):
-        counts_of(range(100))
+        [RangeWorld(seed).run() for seed in range(100)]

@@ -176,7 +176,8 @@ def _packed_with_lineage(origin: int, counter: int, lineage: Lineage) -> bytes:
 
 def _dot(data: bytes) -> Dot:
     if len(data) > _WITH_LINEAGE.size:
-        return *_DOT.unpack_from(data), data[_DOT.size :]
+        origin, counter = _DOT.unpack_from(data)
+        return origin, counter, data[_DOT.size :]
     return (_DOT if len(data) == _DOT.size else _WITH_LINEAGE).unpack(data)
 
 

@@ -50,7 +50,7 @@ class Total(NamedTuple):
 
     def joined(self, other: "Total") -> "Total":
         """Return the total that includes both copies."""
-        return Total(*max(self[:2], other[:2]), *max(self[2:], other[2:]))
+        return Total._make(max(self[:2], other[:2]) + max(self[2:], other[2:]))
 
     def deleted(self) -> "Total":
         """Return the total after a delete. It must win against this one."""
@@ -151,7 +151,7 @@ class Counters:
         try:
             tally = Tally.of(dot)
             version, (origin, first) = tally.edit
-            numbers, amounts = [version, origin, first, tally.rulings], []
+            numbers, amounts = [version, origin, first, tally.rulings], list[Amounts]()
             for (origin, first), total in tally.totals.items():
                 numbers += origin, first, total.version, total.overrides, total.cleared_at
                 amounts += total.amounts, total.cleared

@@ -6,57 +6,42 @@ Each key has one writer, so its latest version is known.
 2. If only the sites evict, and name only the hub, final exchanges leave no node with another version or a deleted row.
 """
 
-from random import Random
 from unittest.mock import patch
 
 from exdbsim.checks import Violation
+from exdbsim.scenario import MemoryLog, Scenario, ScenarioNetwork
 from exdbsql.cluster.exchange import tasks
 from exdbsql.engine.database import Database
-from exdbsql.engine.durability.replay import Replay
-from exdbsql.engine.log import redo
 from exdbsql.engine.replication import pieces
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.distribution.shipment import RowChoice
 from exdbsql.schema.errors import ConflictError
-from tests.exchange_network import Network
 
 SCHEMA = Dictionary().with_all(parse_ddl("CREATE DISTRIBUTED TABLE t (id integer PRIMARY KEY, version integer)"))
 NODES = range(3)
 STEPS = 500
 
 
-class Log(list):
-    """A write-ahead log in memory."""
-
-    segment = synced = 0
-    end = property(len)
-
-    def sync(self):
-        self.synced = len(self)
-
-
-class EvictionWorld:
+class EvictionWorld(Scenario):
     """One seed. Odd seeds have a hub whose sites have no link to each other."""
 
-    schema = SCHEMA
+    schema, size = SCHEMA, len(NODES)
     conditions = None, lambda row: row[1] % 2 == 0
 
     def __init__(self, seed):
-        self.rng, self.network = Random(seed), Network(is_star=seed % 2 == 1)
-        self.logs = [Log() for _ in NODES]
+        super().__init__(seed)
+        self.network = ScenarioNetwork(self, is_star=seed % 2 == 1)
+        self.logs = [MemoryLog() for _ in NODES]
         self.latest = {}
         self._names_only_the_hub = seed % 3 == 0
-        self.evicted = 0
         self._power_fails = []
         for node in NODES:
             self._start(node)
 
     def _start(self, node):
         engine, log = Database(self.schema, node_id=node), self.logs[node]
-        Replay(engine).play_all(map(redo.read, log))
-        log.sync()
-        engine.redo = redo.Redo(engine, log)
+        log.recover(engine)
         self.network.start(node, engine, log.sync)
 
     def run(self):
@@ -65,15 +50,15 @@ class EvictionWorld:
         with patch.object(pieces, "PIECE_ROWS", 1), patch.object(tasks, "TURN_ROWS", rng.choice((1, 3, 100))):
             for _ in range(STEPS):
                 if self._power_fails:
-                    self._crash(network.hosts[self._power_fails.pop()])
+                    self.act(self._crash, network.hosts[self._power_fails.pop()])
                 elif (events := network.events()) and rng.random() < 0.85:
                     rng.choice(events)()
                 else:
-                    rng.choices(actions, (8, 8, 4, 3, 1, 0.5))[0](network.hosts[rng.choice(NODES)])
+                    self.act(rng.choices(actions, (8, 8, 4, 3, 1, 0.5))[0], network.hosts[rng.choice(NODES)])
                 self._check_copies()
             if self._names_only_the_hub:
                 self._converge()
-        return self
+        return self.counts
 
     def _changes(self, host, store):
         rng = self.rng
@@ -102,7 +87,7 @@ class EvictionWorld:
 
         def done(result):
             if not isinstance(result, Exception) and result.evicted["t"]:
-                self.evicted += result.evicted["t"]
+                self.counts["evicted"] += result.evicted["t"]
                 self._power_fails += [peer] * (self.rng.random() < 0.3)
 
         host.coordinator.evict({"t": self.rng.choice(self.conditions)}, [peer], done)
@@ -119,7 +104,7 @@ class EvictionWorld:
 
     def _crash(self, host):
         log = self.logs[host.id]
-        self.logs[host.id] = Log(log[: self.rng.randint(log.synced, len(log))])
+        self.logs[host.id] = MemoryLog(log[: self.rng.randint(log.synced, len(log))])
         self._start(host.id)
         self.network.cut(host.id)
         self.network.offline.discard(host.id)

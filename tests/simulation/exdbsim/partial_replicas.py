@@ -12,7 +12,6 @@ Every write stores a new number, its *version*. A version is *live* until a user
 6. Concurrent updates with equal results are reported.
 """
 
-import random
 import tempfile
 from collections import Counter, defaultdict
 from contextlib import closing, suppress
@@ -20,8 +19,8 @@ from itertools import count, permutations
 from pathlib import Path
 from unittest.mock import patch
 
-from exdbsim.checks import Violation
-from exdbsim.replica_network import Network
+from exdbsim.replica_network import ReplicaNetwork
+from exdbsim.scenario import Scenario
 from exdbsql.cluster.exchange import tasks
 from exdbsql.commands.exchange_tables import ExchangeTables
 from exdbsql.engine.mvcc.dots.version_vectors import covers, node_of
@@ -40,14 +39,16 @@ MIGRATIONS = (
 )
 
 
-class PartialReplicas:
+class PartialReplicas(Scenario):
     """Even seeds are a star around node 0. In odd ones, any node exchanges with any other under any filter."""
 
     def __init__(self, seed):
-        self.rng, self.is_star, self.policy = random.Random(seed), seed % 2 == 0, POLICIES[seed % 3]
+        super().__init__(seed)
+        self.is_star, self.policy = seed % 2 == 0, POLICIES[seed % 3]
         self.has_restores, self.storage = seed % 5 < 2, "disk" if seed % 7 == 6 else "memory"
-        self.versions, self.live, self.trace, self.counts = count(1), {}, [], Counter()
+        self.versions, self.live = count(1), {}
         self.evicted = defaultdict(set)  # versions by node and key
+        self.evicts_tombstones = seed >= 1000  # A site does so in a sweep, from feature level 3 on.
         self.is_strict = seed % 11 > 7
         self.ancestors = defaultdict(set)  # by version
         self.winners = set()  # versions that a conflict has given a new dot
@@ -57,7 +58,7 @@ class PartialReplicas:
     def run(self, steps=120):
         with (
             tempfile.TemporaryDirectory(dir="/dev/shm" if Path("/dev/shm").is_dir() else None) as root,
-            closing(Network(Path(root), NODES, self.rng, self.is_star)) as self.network,
+            closing(ReplicaNetwork(self, Path(root), NODES, is_star=self.is_star)) as self.network,
             patch.object(pieces, "PIECE_ROWS", self.rng.choice((2, 1000))),
             patch.object(tasks, "TURN_ROWS", 2),
             patch.object(clearances, "GRACE_ANSWERS", 1),
@@ -70,7 +71,7 @@ class PartialReplicas:
             actions = {self.write: 30, self.ship: 40, self.evict: 8, self.sweep: 5, self.crash: 2, self.migrate: 1}
             actions[self.restore] = 5 * self.has_restores
             for action in self.rng.choices(list(actions), list(actions.values()), k=steps):
-                action(self.rng.choice(self.nodes))
+                self.act(action, self.rng.choice(self.nodes))
                 for _ in range(self.rng.choice((2, 6, 100))):
                     self.network.step()
                 self.require(not self.lost(), f"versions {self.lost()} are lost")
@@ -106,12 +107,8 @@ class PartialReplicas:
 
         return watched
 
-    def require(self, condition, message):
-        if not condition:
-            states = [
-                f"{self.rows(node)} {dict(dots_of(node).items())} {dots_of(node).knowledge}" for node in self.nodes
-            ]
-            raise Violation("\n".join([message, *self.trace, *states]))
+    def states(self):
+        return [f"{self.rows(node)} {dict(dots_of(node).items())} {dots_of(node).knowledge}" for node in self.nodes]
 
     def rows(self, node, where="true"):
         return dict(node.con.execute(f"SELECT id, version FROM t WHERE {where}").fetchall())
@@ -185,21 +182,19 @@ class PartialReplicas:
         node.coordinator.evict({"t": lambda row: row[0] in keys}, [keeper], lambda result: None)
 
     def sweep(self, node):
-        self.trace.append(f"{node.id} sweeps")
         node.coordinator.sweep()
 
     def crash(self, node):
-        self.trace.append(f"{node.id} crashes")
         if self.rng.random() < 0.5:
             node.con.session._database.storage.write_checkpoint()
-        self.network.restart(node, node.copy())
+        self.network.restart(node, self.network.copy(node))
 
     def restore(self, node):
         """Take a backup, or return to the last one."""
         self.network.settle()
         if node.id not in self.backups:
             self.trace.append(f"{node.id} takes a backup")
-            self.backups[node.id] = node.copy(), self.migrated[node.id]
+            self.backups[node.id] = self.network.copy(node), self.migrated[node.id]
             return
         self.trace.append(f"{node.id} is restored")
         folder, self.migrated[node.id] = self.backups.pop(node.id)

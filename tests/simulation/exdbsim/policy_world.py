@@ -9,17 +9,14 @@ A round makes random changes and exchanges. It then repeats one fixed order of e
 4. A restart keeps the rows, dots and losing rows. An aborted exchange changes none of them.
 """
 
-import random
-from collections import Counter
 from contextlib import ExitStack
 from itertools import count
 from unittest.mock import patch
 
 import exdbsql
 from exdbsim.checks import Violation
+from exdbsim.scenario import MemoryLog, Scenario
 from exdbsql.engine.durability import image
-from exdbsql.engine.durability.replay import Replay
-from exdbsql.engine.log import redo
 from exdbsql.engine.mvcc.dots import version_vectors
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.tables import commit_dots
@@ -33,23 +30,13 @@ NODES, KEYS = 4, 4
 POLICIES = ("newest", "greatest(n)", "error")
 
 
-def require(condition, message):
-    if not condition:
-        raise Violation(message)
-
-
-class ListLog(list):
-    """Takes the place of a write-ahead log."""
-
-    end = segment = 0
-
-
 class Node:
     def __init__(self, number):
-        self.origin, self.clock_us, self.chunks, self.log = number, 0, [], ListLog()
-        self._start()
+        self.origin, self.clock_us, self.chunks, self.log = number, 0, [], MemoryLog()
+        self.id = number
+        self.start()
 
-    def _start(self):
+    def start(self):
         self.con = exdbsql.connect()
         self.con.autocommit = True
         self.engine = self.con.session.engine
@@ -57,19 +44,12 @@ class Node:
         self.engine.origin, self.engine.clock_us = self.origin, lambda: self.clock_us
         if self.chunks:
             image.load(self.engine, iter(self.chunks))
-        Replay(self.engine).play_all(map(redo.read, self.log))
-        self.engine.redo = redo.Redo(self.engine, self.log)
+        self.log.recover(self.engine)
 
     def checkpoint(self):
         with self.engine.commit_lock:
             kept, chunks = self.engine.exchange.log.kept_records(), image.image(self.engine)
         self.log[:], self.chunks = kept, list(chunks)
-
-    def restart(self):
-        before = self.state()
-        self.close()
-        self._start()
-        require(self.state() == before, "a restart changed the state")
 
     def close(self):
         self.con.close()
@@ -86,9 +66,10 @@ class Node:
         return self.rows, dict(self.dots.items()), dict(self.dots.vector), list(self.dots.conflicts)
 
 
-class PolicyWorld:
+class PolicyWorld(Scenario):
     def __init__(self, seed):
-        self.rng, self.names, self.counts = random.Random(seed), count(), Counter()
+        super().__init__(seed)
+        self.names = count()
         self.nodes = [Node(number) for number in range(NODES)]
         self.running, self.changes = [], []
         self.policy, self.is_predictable = "error", True
@@ -109,9 +90,9 @@ class PolicyWorld:
         rng = self.rng
         self.is_predictable, self.changes = rng.random() < 0.6, []
         self._set_policy(rng.choice(POLICIES[:2]))
-        events = [self._write, self._begin, self._advance, Node.restart, Node.checkpoint, self._change_policy]
+        events = [self._write, self._begin, self._advance, self._restart, Node.checkpoint, self._change_policy]
         for event in rng.choices(events, (12, 5, 10, 0.3, 0.3, not self.is_predictable), k=50):
-            event(rng.choice(self.nodes))
+            self.act(event, rng.choice(self.nodes))
         while self.running:
             self._advance(None)
         if self.policy == "error":
@@ -119,6 +100,12 @@ class PolicyWorld:
         self._come_to_rest()
         if self.is_predictable:
             self._check_winners()
+
+    def _restart(self, node):
+        before = node.state()
+        node.close()
+        node.start()
+        self.require(node.state() == before, "a restart changed the state")
 
     def _change_policy(self, _):
         self._set_policy(self.rng.choice(POLICIES))
@@ -145,8 +132,8 @@ class PolicyWorld:
         except exdbsql.ConflictError:
             return
         origin, counter = node.dots.get(key)
-        require(self.policy != "newest" or counter >= node.clock_us, "a timestamp is before the clock")
-        require(counter > highest or not hybrid_clock.is_timestamp(highest), "a timestamp precedes a known one")
+        self.require(self.policy != "newest" or counter >= node.clock_us, "a timestamp is before the clock")
+        self.require(counter > highest or not hybrid_clock.is_timestamp(highest), "a timestamp precedes a known one")
         self.changes.append(((counter, origin) if self.policy == "newest" else row, key, row))
 
     def _begin(self, target):
@@ -166,13 +153,13 @@ class PolicyWorld:
         try:
             run_steps(target.engine.exchange.prepare(name, shipped, keep))
         except exdbsql.ConflictError as error:
-            require(error.retryable or self.policy == "error", "a conflict was not resolved")
+            self.require(error.retryable or self.policy == "error", "a conflict was not resolved")
             return
         run_steps(target.engine.exchange.keep(name))
         yield True
         before, total = target.state(), target.dots.conflicts.total
         run_steps(target.engine.exchange.finish(name, commits))
-        require(commits or target.state() == before, "an aborted exchange changed the state")
+        self.require(commits or target.state() == before, "an aborted exchange changed the state")
         self.counts[self.policy] += target.dots.conflicts.total - total
 
     def _come_to_rest(self):
@@ -182,13 +169,13 @@ class PolicyWorld:
             for source, target in pairs:
                 list(self._exchange([source], target))
             if all(node.dots.vector == ring[0].dots.vector for node in ring):
-                require(all(node.state()[:2] == ring[0].state()[:2] for node in ring), "the nodes diverge")
+                self.require(all(node.state()[:2] == ring[0].state()[:2] for node in ring), "the nodes diverge")
                 return
         raise Violation("the exchanges do not come to rest")
 
     def _check_winners(self):
         for key, row in {key: row for _, key, row in sorted(self.changes)}.items():
-            require(self.nodes[0].rows.get(key) == row, f"the wrong winner under {self.policy}: expected {row}")
+            self.require(self.nodes[0].rows.get(key) == row, f"the wrong winner under {self.policy}: expected {row}")
 
 
 def _keeping_dots(keeps_dot):

@@ -8,11 +8,9 @@ The nodes have real state machines, and apply one shared log at their own pace. 
 - All nodes end with the same ledger.
 """
 
-from collections import Counter
-from random import Random
-
 from exdbsim.checks import Violation
 from exdbsim.engine_machine import dictionary_of
+from exdbsim.scenario import Scenario
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.engine.database import Database
 from exdbsql.replication.logged_sequences import SET
@@ -65,17 +63,18 @@ class Node:
         self.apply()
 
 
-class RangeWorld:
+class RangeWorld(Scenario):
     def __init__(self, seed):
-        self.rng, self.sign = Random(seed), -1 if seed % 4 == 3 else 1
-        self.log, self.cluster, self.used, self.floors, self.counts = [], 1, set(), [(0, 0)], Counter()
+        super().__init__(seed)
+        self.sign = -1 if seed % 4 == 3 else 1
+        self.log, self.cluster, self.used, self.floors = [], 1, set(), [(0, 0)]
         self.nodes = [Node(self, one, None if seed % 5 == 4 else Disk()) for one in range(3)]
 
     def run(self):
         common = [self.draw] * 8 + [self.ask, self.deliver, self.renew] * 3
         faults = [self.crash, self.stop, self.wipe, self.fill_disk, self.return_to_copy, self.install_snapshot]
         for _ in range(100):
-            self.rng.choice([*common, *faults, self.set, self.alter])(self.rng.choice(self.nodes))
+            self.act(self.rng.choice([*common, *faults, self.set, self.alter]), self.rng.choice(self.nodes))
         self.lose_the_end_of_the_log()
         for node in self.nodes:
             self.renew(node)
@@ -85,6 +84,7 @@ class RangeWorld:
             node.apply()
             if node.engine.sequences.ledgers != self.nodes[0].engine.sequences.ledgers:
                 raise Violation("the ledgers differ")
+        return self.counts
 
     def draw(self, node, number=None):
         floor = [value for index, value in self.floors if index <= node.applied][-1]

@@ -1,6 +1,7 @@
 """Running seeds, and telling a failing one so that anybody can replay it."""
 
 import contextlib
+from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager
 from functools import partial
@@ -14,16 +15,23 @@ from exdbsim.build_machine import BuildMachine
 from exdbsim.checks import Excused
 from exdbsim.column_world import ColumnWorld
 from exdbsim.confined_star import ConfinedStar
+from exdbsim.counting import Counting
 from exdbsim.definition_machine import DefinitionMachine, RoleMachine
 from exdbsim.durable_exchanges import DurableExchanges
 from exdbsim.engine_machine import EngineMachine
+from exdbsim.evictions import CascadeWorld, EvictionWorld
 from exdbsim.exchange_world import ExchangeWorld
 from exdbsim.explorer import Wanderings
 from exdbsim.lock_world import LockWorld
 from exdbsim.long_snapshots import Backlogged, Cramped, MixedPlaces, Paced
 from exdbsim.machine import Machine, Model
 from exdbsim.migration_machine import MigrationMachine
+from exdbsim.newest_under_filters import NewestUnderFilters
+from exdbsim.partial_replicas import PartialReplicas
 from exdbsim.placed_exchanges import PlacedDurableExchanges, PlacedExchanges
+from exdbsim.policy_world import PolicyWorld
+from exdbsim.quarantining import Quarantining
+from exdbsim.range_world import RangeWorld
 from exdbsim.reads import Leases, Reads, WildClocks
 from exdbsim.regrets import Regrets
 from exdbsim.repairs import Repairs
@@ -86,6 +94,14 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "advisory": AdvisoryWatchWorld,
     "sick": SickWorld,
     "health": with_health,
+    "partial": lambda seed, trace: PartialReplicas(seed),
+    "newest": lambda seed, trace: NewestUnderFilters(seed),
+    "quarantine": lambda seed, trace: Quarantining(seed),
+    "counters": lambda seed, trace: Counting(seed),
+    "evictions": lambda seed, trace: EvictionWorld(seed),
+    "cascades": lambda seed, trace: CascadeWorld(seed),
+    "policies": lambda seed, trace: PolicyWorld(seed),
+    "ranges": lambda seed, trace: RangeWorld(seed),
     "scopes": Wanderings,
     "blackouts": lambda seed, trace: Blackouts(seed, trace=trace),
 }
@@ -145,6 +161,11 @@ def run_kind(seed: int, kind: str, trace: bool = False, broken: str = "") -> Lif
             told = world.trace if world.trace is not None else _tail(KINDS[kind](seed, True))
             raise _failure(seed, world, told, error, f"{kind} {broken}".rstrip()) from error
     return world
+
+
+def counts_of(kind: str, seeds: Iterable[int]) -> Counter[str]:
+    """Run seeds of a `Scenario`, and add up what has happened in them."""
+    return sum((run_kind(seed, kind).counts for seed in seeds), Counter())
 
 
 def first_broken(seeds: Iterable[int], broken: str, says: str, kind: str = "exchange") -> SeedFailure | None:
