@@ -12,6 +12,7 @@ from exdbsim import broken_dots, broken_exchange, broken_stages, broken_storage
 from exdbsim.advisory_world import AdvisoryWatchWorld
 from exdbsim.blackouts import Blackouts
 from exdbsim.build_machine import BuildMachine
+from exdbsim.chain import Chain
 from exdbsim.checks import Excused
 from exdbsim.column_world import ColumnWorld
 from exdbsim.confined_star import ConfinedStar
@@ -100,6 +101,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "counters": lambda seed, trace: Counting(seed),
     "evictions": lambda seed, trace: EvictionWorld(seed),
     "cascades": lambda seed, trace: CascadeWorld(seed),
+    "chain": lambda seed, trace: Chain(seed),
     "policies": lambda seed, trace: PolicyWorld(seed),
     "ranges": lambda seed, trace: RangeWorld(seed),
     "scopes": Wanderings,

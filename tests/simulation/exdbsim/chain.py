@@ -1,0 +1,147 @@
+"""Two voters exchange rows with three confined sites in random order (R10 j). Site 3 forges its shipments.
+
+1. No site stores a row of another shop, and no voter takes a forged row of an honest shop.
+2. A written version stays until its holder replaces it, or a conflict log or a quarantine shows it.
+3. In the end, the voters agree, each honest site has its part, counters add up, and nothing travels.
+"""
+
+from contextlib import closing, suppress
+from dataclasses import replace
+from itertools import count
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from unittest.mock import patch
+
+from confined_network import ConfinedNetwork
+
+from exdbsim.scenario import Scenario
+from exdbsql.cluster.exchange import tasks
+from exdbsql.engine.replication import pieces
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.errors import ConflictError
+
+VOTERS, HONEST, FORGER = (0, 10), (1, 2), 3
+
+
+class Chain(Scenario):
+    def _open(self, folder):
+        seed, self.versions, self.live = self.seed, count(1), set()
+        self.key, rule = ("id", "shop, id")[seed % 2], ("error", "newest", "greatest(version)")[seed % 3]
+        storage = "disk" if seed % 7 == 6 else "memory"
+        self.net = net = ConfinedNetwork(
+            f"CREATE DISTRIBUTED TABLE t (id int, shop text, version int, PRIMARY KEY ({self.key}))"
+            f" WITH (on_conflict = '{rule}', on_error = quarantine, storage = {storage})",
+            "CREATE DISTRIBUTED TABLE stock (id int PRIMARY KEY, n int NOT NULL) WITH (counters = 'n')",
+            "GRANT ALL ON t, stock TO sites",
+            "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
+            "CREATE POLICY own ON t USING (shop = current_user)",
+            voters=VOTERS,
+            sites=(*HONEST, FORGER),
+            folder=folder if storage == "disk" else None,
+        )
+        clock = count(1_800_000_000_000_000, 100)
+        for host in net.hosts.values():
+            host.engine.clock_us = lambda: next(clock)
+        self.keep = "target" if rule == "error" else None
+        exchange = net.hosts[FORGER].engine.exchange
+        read = exchange.read_changes
+        exchange.read_changes = lambda *arguments: (piece and self.forged(piece) for piece in read(*arguments))
+        net.run(0, "INSERT INTO stock VALUES (1, 0)")
+        return net
+
+    def forged(self, piece):
+        others = {host.engine.origin: 1 << 51 for host in self.net.hosts.values() if host.id != FORGER}
+        return replace(piece, vector=Knowledge({**piece.vector.bound, **others}))
+
+    def states(self):
+        return [
+            f"{node} {self.rows(node)} {dict(self.dots(node).items())} {self.dots(node).knowledge}"
+            for node in self.net.hosts
+        ]
+
+    def dots(self, node):
+        return self.net.hosts[node].engine.tables["t"].distributed
+
+    def rows(self, node):
+        return self.net.run(node, "TABLE t")
+
+    def write(self, node):
+        key, version = self.rng.randrange(5), -1 if node == FORGER else next(self.versions)
+        shop = f"site{node if node in HONEST else self.rng.choice(HONEST)}"
+        where = f"id = {key}" if self.key == "id" else f"id = {key} AND shop = '{shop}'"
+        sql = f"INSERT INTO t VALUES ({key}, '{shop}', {version}) ON CONFLICT ({self.key}) DO UPDATE SET shop = '{shop}', version = {version}"
+        self.net.hosts[node].engine.exchange.complete_installation()
+        former = {one for (one,) in self.net.run(node, f"SELECT version FROM t WHERE {where}")}
+        if deletes := former and self.rng.random() < 0.3:
+            sql = f"DELETE FROM t WHERE {where}"
+        with suppress(ConflictError):
+            self.net.run(node, sql)
+            self.trace.append(f"{node} {'deletes' if deletes else 'writes'} {key} {shop} {version} over {former}")
+            self.live = self.live - former | (set() if deletes or node == FORGER else {version})
+
+    def sell(self, node):
+        with suppress(ConflictError):
+            self.counts["sold"] += len(self.net.run(node, "UPDATE stock SET n = n + 1 RETURNING 1"))
+
+    def exchange(self, node):
+        kind = self.rng.choice(("scatter", "gather"))
+        peers = self.rng.sample(self.net.hosts[node].connected(), self.rng.choice((1, 1, 2)))
+        self.trace.append(f"{node} {kind} {peers}")
+        self.net.hosts[node].begin(kind, None, peers, keep=self.keep and self.rng.choice((None, "source", "target")))
+
+    def sweep(self, node):
+        self.trace.append(f"{node} sweeps")
+        self.net.hosts[node].coordinator.sweep()
+
+    def renew_policy(self, node):
+        self.trace.append(f"{node} renews")
+        self.net.run(node, f"ALTER POLICY own ON t USING (shop = current_user AND id < {9 + next(self.versions)})")
+
+    def check(self):
+        found = set()
+        for node in self.net.hosts.keys() - {FORGER}:
+            rows, log = self.rows(node), self.dots(node).conflicts
+            self.require(
+                all(row[2] > 0 and (node in VOTERS or row[1] == f"site{node}") for row in rows), "a row is misplaced"
+            )
+            self.live -= {one.losing_row[2] for one in log if one.losing_row and one.rule != "merge"}
+            found.update(row[2] for row in rows)
+        self.require(self.live <= found, f"versions {self.live - found} are lost")
+
+    def converge(self):
+        net = self.net
+        net.settle()
+        self.trace.append("converging")
+        for _ in range(8):
+            reports = [net.scatter(site, 0, keep=self.keep) for site in net.sites]
+            reports.append(net.gather(0, 10, keep=self.keep))
+            net.hosts[0].do("resolve_quarantined", {"t": None}, None, keep="discard")
+            reports.append(net.gather(10, 0, keep=self.keep))
+            reports += [net.gather(site, voter, keep=self.keep and "source") for site in HONEST for voter in VOTERS]
+            self.check()
+            if not any(one.taken for one in reports):
+                break
+        self.require(self.rows(0) == self.rows(10), "the voters differ")
+        for site in HONEST:
+            self.require(
+                self.rows(site) == [row for row in self.rows(0) if row[1] == f"site{site}"], f"site {site} differs"
+            )
+            self.require(not net.gather(site, 0).travelled, "rows keep travelling")
+        sums = [net.run(node, "SELECT n FROM stock") for node in (*VOTERS, *HONEST)]
+        self.require(sums == [[(self.counts["sold"],)]] * 4, f"{sums} are not {self.counts['sold']}")
+
+    @patch.object(pieces, "PIECE_ROWS", 2)
+    @patch.object(tasks, "TURN_ROWS", 2)
+    @patch("exdbsql.cluster.threads.fibers.sleep", lambda seconds: None)
+    def run(self):
+        actions = {self.write: 30, self.sell: 10, self.exchange: 50, self.sweep: 5, self.renew_policy: 5}
+        with TemporaryDirectory() as folder, closing(self._open(Path(folder))):
+            for action in self.rng.choices(list(actions), list(actions.values()), k=100):
+                self.now += 1
+                action(self.rng.choice(list(self.net.hosts)))
+                for _ in range(self.rng.choice((2, 10, 200))):
+                    if events := self.net.events():
+                        self.rng.choice(events)()
+                self.check()
+            self.converge()
+        return self.counts
