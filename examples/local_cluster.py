@@ -31,6 +31,13 @@ class DeployedCluster(local_cluster.LocalCluster):
     def nodes(self) -> range:
         return range(len(self.node_folders))
 
+    def is_ready(self, node: int) -> bool:
+        """A confined site never writes to replicated tables, so only its state counts."""
+        if not self.config(node)["cluster"].get("confined"):
+            return super().is_ready(node)
+        with self.connect(node) as connection:
+            return ("state", "ready") in connection.execute("SHOW CLUSTER").fetchall()
+
     def _file(self, node: int, suffix: str) -> Path:
         return self.node_folders[node] / f"node.{suffix}"
 

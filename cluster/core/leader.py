@@ -519,7 +519,7 @@ class Leader:
             p.probe()  # the next turn begins a snapshot
             return
         assert term is not None
-        if to in c.sites.confined and self._withholds(p, entries):
+        if to in c.sites.confined and self._withholds(to, p, entries):
             return
         if entries and self._forbids_early_commit(to, entries[-1]):
             c.send(to, GuardedAppend(c.cluster, c.term, prev, term, entries, c.commit, c.begun.get(term, 0)))
@@ -532,13 +532,13 @@ class Leader:
         if p.state == REPLICATE:
             p.next += len(entries)
 
-    def _withholds(self, p: Progress, entries: tuple[Entry, ...]) -> bool:
+    def _withholds(self, to: int, p: Progress, entries: tuple[Entry, ...]) -> bool:
         """Keep a confidential command from a confined site. A snapshot replaces it once it is applied."""
         c = self.core
         for index, entry in enumerate(entries, p.next):
             if entry.kind == COMMAND and c.config.confinement.is_confidential(entry.data):
                 p.probe()
-                if index <= c.applied and c.repair.may_send:
+                if index <= c.applied and c.repair.may_send and c.sites.may_start(to):
                     self.begin_snapshot(p)
                 return True
         return False

@@ -504,14 +504,17 @@ def _ddl_of(prepared: PreparedCommit, builds: Builds | None) -> bytes:
 def has_verifier(command: bytes) -> bool:
     """Whether a command may have a role's plain verifier, because its origin knew of no confined site.
 
-    Rows and notifications do not count, except in a staged part, whose kind only its stage knows.
+    Rows and notifications do not count, except in a slice of a long command or row.
     """
     if command.startswith(_TRANSACTION) or not contains_verifier(command):
         return False
     if command.startswith(OWN_PART):
         return has_verifier(command_in(command))
     with suppress(ProtocolError):
-        match codec.unpack(command):
+        match codec.unpack(command.removeprefix(STAGING)):
+            case [str(kind), _, int(), bytes(part)] if kind == PART:
+                batches = codec.unpack(part)
+                return not (isinstance(batches, list) and all(isinstance(batch, bytes) for batch in batches))
             case [str(kind), *_, bytes(inner)] if kind == _NOTIFY:
                 return has_verifier(inner)
             case [str(kind), _, bytes(ddl), *_] if kind in (_RESOLVED, _STAGED):

@@ -1,8 +1,8 @@
 """Encrypts password verifiers, because a confined site receives all roles.
 
-A sealed verifier is the text ``SEALED$secret ID$ciphertext$key ID$ciphertext``. The first ciphertext is AES-256-GCM
-under a key that scrypt derives from the cluster secret. The second is HPKE (RFC 9180) for the key of the one site that
-lists the login. Without such a site, the last two fields are empty.
+A sealed verifier is the text ``SEALED$secret ID$ciphertext$key ID$ciphertext``. Both use AES-256-GCM. The first key
+comes from the cluster secret, through scrypt. The second comes from ECIES (ephemeral ECDH on P-256, and HKDF-SHA-256)
+with the key of the site that lists the login. Without such a site, the last two fields are empty.
 
 The library loads slowly, so it is imported only when a cluster has sealed verifiers.
 """
@@ -13,18 +13,15 @@ from collections.abc import Iterable
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
 
-if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-    from cryptography.hazmat.primitives.hpke import Suite
-
 _PREFIX: Final = "SEALED$"
 _CONTEXT: Final = b"exdbsql password verifier"
 _NONCE_BYTES: Final = 12
+_POINT_BYTES: Final = 65
 
 
 class Sealed(NamedTuple):
@@ -62,29 +59,25 @@ class Keyring:
     @property
     def secret_id(self) -> str | None:
         """The ID of the secret that seals, or None if the node has none."""
-        return next(iter(self._ciphers)) if self._secrets else None
+        return next(iter(self._keys)) if self._secrets else None
 
     @cached_property
-    def _ciphers(self) -> "dict[str, AESGCM]":
-        from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+    def _keys(self) -> dict[str, bytes]:
         from cryptography.hazmat.primitives.kdf.scrypt import Scrypt
 
         keys = (Scrypt(_CONTEXT, 40, 2**14, 8, 1).derive(one.encode(errors="surrogatepass")) for one in self._secrets)
-        return {key[32:].hex(): AESGCM(key[:32]) for key in keys}
+        return {key[32:].hex(): key[:32] for key in keys}
 
     def seal(self, verifier: str, site_key: str) -> str:
         """Encrypt for the holders of the secret, and for `site_key` unless it is empty. Raises OperationalError."""
-        from exdbsql.schema.credentials.site_keys import load_key
-
         if (secret_id := self.secret_id) is None:
             raise OperationalError(
                 "a cluster with confined sites needs a cluster secret to store passwords",
                 sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE,
                 hint="Set secret_file on every node that is not a confined site.",
             )
-        data, nonce = verifier.encode(), os.urandom(_NONCE_BYTES)
-        for_hub = nonce + self._ciphers[secret_id].encrypt(nonce, data, _CONTEXT)
-        for_site = _suite().encrypt(data, load_key(site_key), _CONTEXT) if site_key else b""
+        for_hub = _encrypt(self._keys[secret_id], verifier)
+        for_site = _encrypt_for_site(site_key, verifier) if site_key else b""
         return _PREFIX + "$".join(Sealed(secret_id, for_hub.hex(), key_id(site_key), for_site.hex()))
 
     def open(self, text: str | None) -> str | None:
@@ -92,21 +85,52 @@ class Keyring:
         if text is None or (sealed := parse_sealed(text)) is None:
             return text
         from cryptography.exceptions import InvalidTag
-        from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
-        from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
         with suppress(InvalidTag, OSError, TypeError, ValueError):
-            if (cipher := self._ciphers.get(sealed.secret_id)) is not None:
-                data = bytes.fromhex(sealed.for_hub)
-                return cipher.decrypt(data[:_NONCE_BYTES], data[_NONCE_BYTES:], _CONTEXT).decode()
+            if (key := self._keys.get(sealed.secret_id)) is not None:
+                return _decrypt(key, bytes.fromhex(sealed.for_hub))
             if self._key_file and sealed.for_site:
-                key = load_pem_private_key(Path(self._key_file).read_bytes(), password=None)
-                if isinstance(key, EllipticCurvePrivateKey):
-                    return _suite().decrypt(bytes.fromhex(sealed.for_site), key, _CONTEXT).decode()
+                return _decrypt_on_site(Path(self._key_file).read_bytes(), bytes.fromhex(sealed.for_site))
         return None
 
 
-def _suite() -> "Suite":
-    from cryptography.hazmat.primitives import hpke
+def _encrypt(key: bytes, text: str) -> bytes:
+    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-    return hpke.Suite(hpke.KEM.P256, hpke.KDF.HKDF_SHA256, hpke.AEAD.AES_256_GCM)
+    nonce = os.urandom(_NONCE_BYTES)
+    return nonce + AESGCM(key).encrypt(nonce, text.encode(), _CONTEXT)
+
+
+def _decrypt(key: bytes, data: bytes) -> str:
+    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+    return AESGCM(key).decrypt(data[:_NONCE_BYTES], data[_NONCE_BYTES:], _CONTEXT).decode()
+
+
+def _encrypt_for_site(site_key: str, text: str) -> bytes:
+    from cryptography.hazmat.primitives.asymmetric import ec
+    from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+
+    from exdbsql.schema.credentials.site_keys import load_key
+
+    ephemeral = ec.generate_private_key(ec.SECP256R1())
+    point = ephemeral.public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
+    return point + _encrypt(_derive(ephemeral.exchange(ec.ECDH(), load_key(site_key)), point), text)
+
+
+def _decrypt_on_site(pem: bytes, data: bytes) -> str | None:
+    from cryptography.hazmat.primitives.asymmetric import ec
+    from cryptography.hazmat.primitives.serialization import load_pem_private_key
+
+    key, point = load_pem_private_key(pem, password=None), data[:_POINT_BYTES]
+    if not isinstance(key, ec.EllipticCurvePrivateKey):
+        return None
+    shared = key.exchange(ec.ECDH(), ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), point))
+    return _decrypt(_derive(shared, point), data[_POINT_BYTES:])
+
+
+def _derive(shared: bytes, point: bytes) -> bytes:
+    from cryptography.hazmat.primitives.hashes import SHA256
+    from cryptography.hazmat.primitives.kdf.hkdf import HKDF
+
+    return HKDF(SHA256(), 32, salt=None, info=_CONTEXT + point).derive(shared)

@@ -58,6 +58,8 @@ def test_definitions_and_their_slices_are_confidential_but_rows_are_not():
     assert has_verifier(pack(["notify", "", 1, [], pack(["resolved", b"", text, b""])]))
     assert all(has_verifier(staging_command(PART, b"s" * 16, 2, text[cut:])) for cut in range(len(text) - 44))
     assert not has_verifier(pack(["notify", "", 1, [["channel", BOSS]], b"T" + text]))
+    assert has_verifier(staging_command(PART, b"s" * 16, 0, pack({"access": [BOSS]})))
+    assert not has_verifier(staging_command(PART, b"s" * 16, 1, pack([text])))
     assert not has_verifier(pack(["resolved", b"", b"", text]))
 
 
