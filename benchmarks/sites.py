@@ -48,10 +48,10 @@ class Node:
 
     current: "Node"
 
-    def __init__(self, node_id: int, ports: range, folder: Path) -> None:
+    def __init__(self, node_id: int, ports: range, folder: Path, nwparams: dict[str, Any] | None = None) -> None:
         exdbsql.init_runtime(cluster=True, is_disk=True)
         members = [exdbsql.ClusterNodeParams(f"127.0.0.1:{port}", int(port == ports[0])) for port in ports]
-        params = exdbsql.ClusterParams(node_id, "TCP", members, hub_only=node_id > 0)
+        params = exdbsql.ClusterParams(node_id, "TCP", members, nwparams, hub_only=node_id > 0)
         schema, size = exdbsql.load_dictionary(SCHEMA), SITE_BYTES if node_id else None
         database = exdbsql.open_database("bench", schema, params, True, db_segment_size=size, state_dir=folder)
         threading.Thread(target=database.connect().listen, daemon=True).start()

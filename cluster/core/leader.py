@@ -215,7 +215,7 @@ class Leader:
         if c.now >= self.heartbeat_at:
             self._beat()
         if c.now >= self._site_batch_at:
-            self._is_site_batch, self._site_batch_at = True, c.now + c.config.retry_ms
+            self._is_site_batch, self._site_batch_at = True, c.now + c.sites.batch_ms()
         if not c.rule.is_quorum(
             c.configuration, self.answering(c.config.election_ms + c.elections.leader_timeout_ms())
         ):

@@ -10,7 +10,7 @@ leaving node takes part until the change is committed, because a two-node cluste
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import msgpack
 
@@ -25,6 +25,9 @@ from exdbsql.cluster.core.ready import Refused
 
 if TYPE_CHECKING:
     from exdbsql.cluster.core.raft import Core
+
+SITE_JOIN_MS: Final = 20
+"""Confined sites join in groups, so far apart for each member. Each change sends the whole list to every member."""
 
 
 class Membership:
@@ -41,7 +44,7 @@ class Membership:
         """At the leader: who was taken off, and does not know it yet."""
         self._wishes: list[Join | Leave] = []
         """At any node: an operator's wishes, told to the leader until they show."""
-        self._retry_at = 0
+        self._retry_at = self._changed_at = 0
 
     # ---- this node's wishes ----
 
@@ -64,7 +67,8 @@ class Membership:
             return
         listed = c.configuration.member(c.id)
         forgotten = c.phase == RECOVERING and c.leader is None
-        if self.leaving or (listed is not None and not forgotten and (listed.addr == c.me.addr or not c.me.addr)):
+        is_settled = listed is not None and (c.me.addr in (listed.addr, "") or c.config.confined)
+        if self.leaving or (is_settled and not forgotten):
             return
         member = c.me if listed is None else c.me._replace(rank=listed.rank)
         self._to_leader(Join(c.cluster, c.incarnation, member))
@@ -225,6 +229,9 @@ class Membership:
                 if m.node_id not in staying:
                     self.joiners.pop(m.node_id, None)
             return
+        is_early = c.now < self._changed_at + SITE_JOIN_MS * len(now.members)
+        if is_early and not self.goers and c.sites.confined.issuperset(self.joiners):
+            return
         members = {m.node_id: m for m in now.members}
         for node_id, (member, _) in list(self.joiners.items()):
             if node_id not in members and node_id not in c.present:
@@ -274,6 +281,7 @@ class Membership:
         return p is not None and p.state == REPLICATE and p.match >= self.core.commit and not p.recovering
 
     def _append(self, configuration: Configuration) -> None:
+        self._changed_at = self.core.now
         self.core.leading.append(CONFIG, msgpack.packb(configuration_to_wire(configuration)))
 
 

@@ -31,6 +31,9 @@ DOUBT_BEATS: Final = 2
 SLOWEST_BYTES_PER_MS: Final = 16
 """The rate that a site assumes for its link before it resends proposals."""
 
+SITES_PER_RETRY: Final = 100
+"""The leader sends about so many batches in `retry_ms`, at most."""
+
 START_BURST: Final = 16
 START_BEATS: Final = 10
 """A confined site can cause `START_BURST` costly steps at once, and then one in so many heartbeat intervals."""
@@ -75,8 +78,12 @@ class Sites:
 
     # ---- on the leader ----
 
+    def batch_ms(self) -> int:
+        """The interval between the batches of rule 2."""
+        return self.core.config.retry_ms * max(SITES_PER_RETRY, len(self.ids)) // SITES_PER_RETRY
+
     def may_start(self, node_id: int) -> bool:
-        """Count a snapshot, or an entry for a node's start or address. Return False if it must wait."""
+        """Count a snapshot, or an entry for a node's start. Return False if it must wait."""
         if node_id not in self.confined:
             return True
         c = self.core

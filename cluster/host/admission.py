@@ -53,13 +53,13 @@ class PeerAdmission:
 
     def own_hello(self, channel: str) -> Hello:
         """Return this node's hello."""
-        config, status, core = self._replica.config, self._replica.status(), self._replica.core
+        config, core = self._replica.config, self._replica.core
         return Hello(
             node_id=config.node_id,
             incarnation=config.incarnation,
             addr=config.addr,
             rank=config.rank,
-            cluster_id=status.cluster,
+            cluster_id=core.cluster,
             running=self._is_running,
             channel=channel,
             modes=(("disk", config.durable),),
@@ -75,7 +75,7 @@ class PeerAdmission:
     @property
     def _is_running(self) -> bool:
         """A member of a cluster that is formed: what others say against such a node does not end it."""
-        return self._replica.status().phase == "normal"
+        return self._replica.core.phase == "normal"
 
     def judge(self, hello: Hello) -> Refusal | None:
         """Return the refusal for a peer, or None to admit it."""

@@ -6,6 +6,7 @@ rule here. Dropping is safe, because the protocol tolerates lost messages.
 
 from collections import defaultdict
 from dataclasses import replace
+from itertools import takewhile
 from typing import Any, Final
 
 import msgpack
@@ -109,12 +110,11 @@ class Gate:
         return None
 
     def _may_join(self, site: int, member: Member) -> bool:
-        """A site can ask only for its own place as a learner, and cannot cancel its removal."""
+        """A site can only ask to become a learner. Each change sends the member list to all sites."""
         c = self._core
         if (member.node_id, member.rank) != (site, 0) or not _is_text(member.addr, MAX_ADDRESS):
             return False
-        is_known = member in (c.configuration.member(site), *c.membership.joiners.get(site, ()))
-        return site not in c.membership.goers and (is_known or c.sites.may_start(site))
+        return site not in c.configuration.ids()
 
     def _proposal(self, site: int, p: Proposal) -> Proposal | None:
         c, budget = self._core, self.traffic[site]
@@ -138,16 +138,20 @@ class Gate:
 
     def outgoing(self, messages: list[tuple[int, Message]]) -> list[tuple[int, Message]]:
         """The messages of a turn, without what the confined sites among their receivers must not get."""
-        confined, passed = self._core.sites.confined, []
+        confined = self._core.sites.confined
+        passed: list[tuple[int, Message]] = []
         redacted: dict[int, tuple[Entry, ...]] = {}  # Many sites get the same batch.
         for to, m in messages:
             if to in confined and isinstance(m, Append) and m.entries:
                 if (entries := redacted.get(id(m.entries))) is None:
-                    entries = redacted[id(m.entries)] = tuple(map(self._redacted, m.entries))
+                    entries = redacted[id(m.entries)] = tuple(map(self._redacted, takewhile(self._may_see, m.entries)))
                 passed.append((to, replace(m, entries=entries)))
             elif to not in confined or isinstance(m, _MESSAGES_TO_SITES):
                 passed.append((to, m))
         return passed
+
+    def _may_see(self, entry: Entry) -> bool:
+        return entry.kind != COMMAND or not self._core.config.confinement.is_confidential(entry.data)
 
     def _redacted(self, entry: Entry) -> Entry:
         if entry.kind != COMMAND:

@@ -19,6 +19,7 @@ class Peer:
         configured_addr: its address in this node's parameters, or "".
         advertised_addr: the address in its latest hello, or "".
         unreachable: addresses at which the last attempt got no response.
+        rebuffs: the handshakes that it has refused or dropped since the last one that succeeded.
         incarnation: of the process that the connections lead to; meaningless while there are none.
         cluster_id: of the cluster that it ran in when this node, which was in none, let it in; else 0.
         up: what the owner was told last.
@@ -42,6 +43,7 @@ class Peer:
         "may_be_site",
         "node_id",
         "outgoing",
+        "rebuffs",
         "unreachable",
         "up",
         "waiting",
@@ -54,7 +56,7 @@ class Peer:
         self.configured_addr = configured_addr
         self.advertised_addr = ""
         self.unreachable: set[str] = set()
-        self.incarnation = 0
+        self.incarnation = self.rebuffs = 0
         self.cluster_id = 0
         self.up = False
         self.wanted = False

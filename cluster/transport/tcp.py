@@ -20,6 +20,7 @@ connection, so frames with the same lane stay in order.
 import asyncio
 import errno
 import logging
+import random
 import socket
 import ssl
 from collections.abc import Sequence
@@ -80,6 +81,9 @@ MANY_REFUSALS: Final = 1000
 
 CONNECTION_COST: Final = 4 * 1024 * 1024
 """The bytes that each connection adds to the traffic of a confined site."""
+
+MAX_DOUBLINGS: Final = 5
+"""A site with TLS doubles its pause after a failed handshake, so that many sites do not overwhelm a restarted hub."""
 
 RARE_DIAL_S: Final = 10.0
 """The pause between attempts to reach a node that may be a site. Any node dials the voters itself."""
@@ -390,7 +394,9 @@ class TcpTransport:
                 secret = next(offers)  # While a secret is introduced or changed, the peer may expect any of them.
             if (channel != CONTROL and not peer.up) or not (peer.wanted or peer.links()):
                 return
-            await asyncio.sleep(self.parameters.connectInterval / 1000)
+            backs_off = self._hub_only and self.parameters.ssl_params is not None
+            intervals = random.uniform(1, 2 ** min(peer.rebuffs, MAX_DOUBLINGS)) if backs_off else 1
+            await asyncio.sleep(intervals * self.parameters.connectInterval / 1000)
             if peer.may_be_site and not peer.links():
                 with suppress(TimeoutError):
                     async with asyncio.timeout(RARE_DIAL_S):
@@ -411,6 +417,7 @@ class TcpTransport:
                 self._send_hello(link)
             self._limit_handshake(link)
             await asyncio.shield(link.closed)  # whoever cancels this task has not closed the connection
+            peer.rebuffs = 0 if link.was_admitted else peer.rebuffs + 1
             if link.was_admitted:
                 return True
         return False
@@ -426,6 +433,7 @@ class TcpTransport:
             link: Link = await self._network.dial(self._dialled_link, addr)
         except (OSError, ValueError) as error:  # ValueError: a malformed host name
             self._note_failure(peer, addr, error)
+            peer.rebuffs += isinstance(error, (ConnectionResetError, ConnectionAbortedError, TimeoutError))
             return None
         return link
 

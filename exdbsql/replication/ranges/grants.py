@@ -64,7 +64,7 @@ def read_request(wire: Any) -> RangeRequest:
     try:
         numbers, (kept, foreign, *quota) = wire[:6], wire[6:]
         intervals = (tuple((index(low), index(high)) for low, high in some) for some in (kept, foreign))
-        return RangeRequest._make([*map(index, numbers), *intervals, *([*map(index, quota)] or [None])])
+        return RangeRequest._make([*map(index, numbers), *intervals, index(*quota) if quota else None])
     except (TypeError, ValueError, KeyError) as problem:
         raise ProtocolError(f"malformed request for a sequence range: {problem}") from problem
 

@@ -72,7 +72,12 @@ def admitted(hub, *proposals):
     return hub.gate.admit(SITE, plausible(hub, Propose, proposals=proposals)).proposals
 
 
+def unlist(hub):
+    hub.core.configuration = hub.core.configuration.voters
+
+
 def test_each_message_has_a_verdict(hub):
+    unlist(hub)
     messages = {kind.__name__: plausible(hub, kind) for kind in msg.MESSAGE_KINDS}
     gate = hub.gate
     assert {
@@ -115,7 +120,19 @@ def test_each_entry_has_a_verdict(hub):
     ],
 )
 def test_fields_are_checked(hub, kind, changed):
+    unlist(hub)
     assert hub.gate.admit(SITE, plausible(hub, kind, **changed)) is None
+
+
+def test_a_member_cannot_change_its_address(hub):
+    assert hub.gate.admit(SITE, plausible(hub, msg.Join, member=Member(SITE, "other:1", 0))) is None
+
+
+def test_no_append_carries_a_confidential_command(hub, monkeypatch):
+    monkeypatch.setattr(hub.config.confinement, "is_confidential", b"verifier".__eq__)
+    batch = tuple(Entry(1, entries.COMMAND, 0, 1, 1, 0, data) for data in (b"a", b"verifier", b"b"))
+    sent = hub.gate.outgoing([(to, plausible(hub, entries.GuardedAppend, entries=batch)) for to in (SITE, 2)])
+    assert [m.entries for _, m in sent] == [batch[:1], batch]
 
 
 def test_proposals_are_bounded(hub):

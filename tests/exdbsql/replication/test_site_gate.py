@@ -118,6 +118,32 @@ def test_notifications_do_not_cross_the_gate(chain, monkeypatch):
     assert (sent.count(b"private row"), got.count(b"private row"), len(got)) == (4, 0, len(sent))
 
 
+def test_the_log_carries_no_node_local_rows(chain, monkeypatch):
+    """The key and the value are computed, because a site gets the text of definitions."""
+    monkeypatch.setattr(replicator, "ENTRY_BYTES", 5000)
+    hidden, long = "reverse('neddih-wor')", "UPDATE item SET name = repeat('row-shown', 1000)"
+    for kind in ("distributed", "local"):
+        table, rows = f"{kind}_rows", f"SELECT {hidden} || n AS k, {hidden} AS v FROM generate_series(1, 3000) n"
+        script = f"""
+            BEGIN; CREATE {kind} TABLE {table} (k text PRIMARY KEY, v text); INSERT INTO {table} {rows};
+            CREATE UNIQUE INDEX ON {table} (lower(k)); ALTER TABLE {table} ALTER v TYPE varchar USING v || k;
+            ALTER TABLE {table} ADD g text GENERATED ALWAYS AS (v || k) STORED; COMMIT; SELECT xmin FROM {table};
+            BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT * FROM {table} WHERE k = {hidden} || 1 FOR UPDATE;
+            UPDATE {table} SET k = k || 'x'; UPDATE item SET name = 'y'; COMMIT;
+            BEGIN; DELETE FROM {table} WHERE k LIKE '%1x'; {long}; ALTER TABLE {table} ADD n int; COMMIT;
+            ALTER TABLE {table} ALTER n TYPE bigint; CREATE {kind} TABLE {table}_copy AS TABLE {table};
+            BEGIN; CREATE {kind} TABLE {table}_all (k text PRIMARY KEY, v text) PARTITION BY LIST (k);
+            CREATE {kind} TABLE {table}_part (k text PRIMARY KEY, v text); INSERT INTO {table}_part {rows};
+            ALTER TABLE {table}_all ATTACH PARTITION {table}_part DEFAULT; COMMIT; TRUNCATE {table}"""
+        chain.everywhere(*script.split(";"))
+    log, machine = chain.node(HUB)._runtime.replica.core.log, chain.made.databases[HUB].replication.log
+    chain.everywhere(f"INSERT INTO sale (note) VALUES ({hidden})")
+    sent = b"".join([*(log.entry(at + 1).data for at in range(log.base_index, log.last_index)), *machine.snapshot()])
+    chain.stop(SITE)
+    stored = b"".join(path.read_bytes() for path in (chain.made.folder / str(SITE)).rglob("*") if path.is_file())
+    assert [(b"row-shown" in data, b"row-hidden" in data) for data in (sent, stored)] == [(True, False)] * 2
+
+
 def test_a_site_cannot_use_up_a_sequence(chain):
     chain.run(SITE, SELL)
     engine, site = chain.made.databases[HUB].engine, chain.node(SITE)
