@@ -46,7 +46,9 @@ def checked_keys(store: StoredTable, keys: Sequence[Key], rows: Sequence[Row | N
 
 def _are_stored(kind: SqlType, values: Sequence[Any]) -> bool:
     converted = tuple(map(kind.coerce, values))
-    if kind.exact is None or kind.is_json:  # The conversion does not look into every nested value.
+    if kind.is_json or not (
+        kind.exact or kind.is_numeric or kind.is_temporal
+    ):  # The conversion does not look into every nested value.
         for value in filter(None, values):
             kind.format(value)
     if all(map(is_, converted, values)) or is_identical(converted, tuple(values)):
