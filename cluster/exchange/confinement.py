@@ -27,8 +27,9 @@ REPLIES: Final = frames.TO_ORIGIN | {frames.SHIPMENT, frames.SHIPPED, frames.KEY
 MAX_OPERATIONS: Final = 16
 """The operations of one site that a voter serves at once."""
 
-MAX_PIECE_BYTES: Final = 15 << 20
-"""The rows in one frame of a site. A voter closes the link for a frame of more than 16 MiB."""
+MAX_PIECE_BYTES: Final = 2 << 20
+MAX_PIECE_ROWS: Final = 2000
+"""The rows in one frame of a site. A voter decodes and checks them in one step."""
 
 FIRST_TICKS: Final = 600
 BYTES_PER_TICK: Final = 100
@@ -62,7 +63,7 @@ class Confinement:
     def note(self, site: int, frame: Frame) -> None:
         """Count a frame to or from a site for rule 2."""
         step, name = frame[1:3]
-        has_rows = step in (frames.SHIPMENT, frames.KEYS) and len(frame) > 5 and type(frame[5]) is bytes
+        has_rows = _has_rows(frame)
         if has_rows or (step in REQUESTS and not name.startswith(SURVEY)):
             deadline = self._deadlines.get((site, name), self._ticks + FIRST_TICKS)
             self._deadlines[site, name] = deadline + (len(frame[5]) // BYTES_PER_TICK if has_rows else 0)
@@ -94,7 +95,7 @@ class Confinement:
             self.note(node_id, frame)
             if frame[1] in (frames.VECTORS, frames.WANT):
                 frame = [*frame[:3], [[table, _without_filters(vector)] for table, vector in frame[3]], *frame[4:]]
-        elif frame[1] == frames.SHIPMENT and len(frame[5]) > MAX_PIECE_BYTES and self._store.is_confined(self._node_id):
+        elif self._store.is_confined(self._node_id) and is_oversized(frame):
             return all(self.send_bulk(node_id, half) for half in _halves(frame))
         return self._host.send_bulk(node_id, frame)
 
@@ -141,6 +142,19 @@ def without_values(error: Error) -> Error:
     return error
 
 
+def _has_rows(frame: Frame) -> bool:
+    return frame[1] in (frames.SHIPMENT, frames.KEYS) and len(frame) > 5 and type(frame[5]) is bytes
+
+
+def is_oversized(frame: Frame) -> bool:
+    """Whether a frame has more rows than a site may send at once."""
+    if not _has_rows(frame):
+        return False
+    return len(frame[5]) > MAX_PIECE_BYTES or (
+        len(frame[5]) > MAX_PIECE_ROWS and frames.count_changes(frame[5]) > MAX_PIECE_ROWS
+    )
+
+
 def _halves(frame: Frame) -> list[Frame]:
     reader = frames.ShipmentReader(lambda table, cost: None)
     reader.take(frame[3:])
@@ -149,7 +163,10 @@ def _halves(frame: Frame) -> list[Frame]:
         message = f"a confined site cannot send a row of more than {MAX_PIECE_BYTES >> 20} MB in table {piece.table}"
         raise OperationalError(message, sqlstate=PROGRAM_LIMIT_EXCEEDED)
     parts = (piece.changes[:half], True), (piece.changes[half:], frame[6])
-    return [frames.shipment_frame(frame[2], replace(piece, changes=list(some), more=more))[0] for some, more in parts]
+    return [
+        frames.shipment_frame(frame[2], replace(piece, changes=list(some), more=more), frame[1])[0]
+        for some, more in parts
+    ]
 
 
 def _without_filters(wire: object) -> object:

@@ -36,7 +36,7 @@ from functools import partial
 from hashlib import blake2b
 
 from exdbsql.cluster.exchange import frames, tasks
-from exdbsql.cluster.exchange.confinement import Confinement
+from exdbsql.cluster.exchange.confinement import Confinement, is_oversized
 from exdbsql.cluster.exchange.evict import Evict, check_receivers
 from exdbsql.cluster.exchange.gather import Gather, GatherQuarantined
 from exdbsql.cluster.exchange.host import ExchangeHost
@@ -66,7 +66,7 @@ class ExchangeCoordinator:
 
     def __init__(self, node_id: int, incarnation: int, store: ExchangeStore, host: ExchangeHost) -> None:
         self.node_id = node_id
-        self._incarnation = incarnation
+        self._secret = incarnation
         self._store = store
         self._host = Confinement(node_id, store, host)
         self.peers = PeerVectors(store, self._host)
@@ -144,7 +144,7 @@ class ExchangeCoordinator:
             return
         self._count += 1
         # A confined site can abort any operation whose name it knows.
-        name = f"{self.node_id}-{blake2b(b'%d %d' % (self._incarnation, self._count), digest_size=12).hexdigest()}"
+        name = f"{self.node_id}-{blake2b(b'%d %d' % (self._secret, self._count), digest_size=12).hexdigest()}"
         operation = kind(
             name, self.node_id, others, vectors, self._store, self._host, self.tasks, done, self._ended, keep, filters
         )
@@ -220,6 +220,8 @@ class ExchangeCoordinator:
         if self._store.is_confined(sender):
             if not self._host.admits(sender, step, name, name in self._own and sender in self._own[name].nodes):
                 return
+            if is_oversized(frame):
+                raise ProtocolError("a confined site sent too many rows in one frame")
             self._host.note(sender, frame)
         if step in frames.TO_ORIGIN:
             if step == frames.VECTORS and fields:

@@ -313,7 +313,7 @@ class ShipmentReader:
             pieces.append(_changes(packed, by_column, form[1]))
             count = len(pieces[-1])
         else:
-            count = _count_changes(packed)
+            count = count_changes(packed)
             spool.update([(number, packed)])
             self._spools[table] = spool, number + 1
         self.count += count
@@ -351,7 +351,7 @@ def _drained(pieces: deque[ChangeColumns]) -> Iterator[ChangeColumns]:
         yield pieces.popleft()
 
 
-def _count_changes(packed: bytes) -> int:
+def count_changes(packed: bytes) -> int:
     """Read the length of the first column without decoding it."""
     unpacker = msgpack.Unpacker(io.BytesIO(packed))
     try:

@@ -26,7 +26,7 @@ TIMEOUT_CHECKS = 600
 """After this many ticks, a node asks for the verdict of a prepared operation, and ends a silent one of its own."""
 
 _SPENT_CHECKS = 5
-"""Takes its place for a confined site that has used up its budget."""
+"""The ticks between requests for the verdict, if the origin is a confined site that has used up its budget."""
 
 MANY = 1000
 """The most shipments that may be arriving at once."""

@@ -153,10 +153,10 @@ class RowMerge:
             for at in range(0, count or 1, size):
                 some = self._withholding.remaining(changes[at : at + size], self._theirs, self._filter)
                 if self._keep == DISCARD:
-                    yield self._overrule(some)
+                    yield self._overrule(some, DISCARD)
                     continue
                 if submission and some:
-                    some = submission.permitted(some, self._target)
+                    some = self._permitted(submission, some)
                 if self._filter is not None:
                     some = self._apply_filter(some, self._filter)
                 yield max(count, self._merge(columns_of(some)) if some else 0)
@@ -292,14 +292,18 @@ class RowMerge:
         self._pending.note_size(incoming, len(rows), cost)
         return cost
 
-    def _overrule(self, changes: Sequence[Change]) -> int:
+    def _permitted(self, submission: Submission, changes: Sequence[Change]) -> Sequence[Change]:
+        if any(late := submission.too_late(changes, self._target)):
+            self._overrule(columns_of(changes).only(late), POLICY)
+            changes = columns_of(changes).only([not one for one in late])
+        return submission.permitted(changes, self._target)
+
+    def _overrule(self, changes: Sequence[Change], rule: str) -> int:
         """Apply rule 9, and return the cost."""
         keys, incoming = [change[0] for change in changes], self._incoming
         rows = list(map(self._target.row_of, keys))
         for change, row, mine in zip(changes, rows, incoming.dots_of(keys), strict=True):
-            self._log_conflict(
-                Version(change[1] or None, change[2:]), Version(row, (self._database.origin, 0)), DISCARD
-            )
+            self._log_conflict(Version(change[1] or None, change[2:]), Version(row, (self._database.origin, 0)), rule)
             incoming.settled += not mine or mine[:2] != SETTLED_HERE
         dots = [SETTLED_HERE] * len(keys)
         if self._counting is not None:
@@ -419,6 +423,7 @@ class RowMerge:
             return
         is_delivered = is_site_filter(self._filter) and mine != SETTLED_HERE and not self._newest_wins
         if is_delivered and node_of(mine[0]) != node_of(self._database.origin):
+            incoming.gained |= Knowledge(due={self._filter or "": DotSet.of([mine])})  # It may be the later one.
             taken.append((key, *theirs))
             self._count += 1
             return
@@ -466,7 +471,9 @@ class RowMerge:
         """Return the one of two concurrent versions that wins by rule 11, and log the other."""
         forbids = partial(self._exchanges.site_rights.forbids, self._store)
         if (is_ours := forbids(theirs, ours)) == forbids(ours, theirs):
-            return None
+            if not (is_ours and self._newest_wins) or node_of(ours.dot[0]) == node_of(theirs.dot[0]):
+                return None
+            is_ours = (ours.dot[1], ours.dot[0]) < (theirs.dot[1], theirs.dot[0])  # as if both had reached one voter
         winner, loser = (ours, theirs) if is_ours else (theirs, ours)
         self._log_conflict(loser, winner, POLICY)
         return winner

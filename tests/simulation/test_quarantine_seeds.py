@@ -28,7 +28,7 @@ def test_nodes_with_quarantines_converge(seeds):
     [
         (Knowledge, "without", lambda self, dots: self),
         (Quarantine, "to_bytes", lambda self: b""),
-        (RowMerge, "_overrule", lambda self, changes: 0),
+        (RowMerge, "_overrule", lambda self, changes, rule: 0),
     ],
 )
 def test_a_broken_quarantine_is_found(monkeypatch, bug):

@@ -117,7 +117,10 @@ class Delivery:
             yield gone
 
     def _withdraws(self, dot: Dot, mine: Dot | None) -> bool:
-        """The site's own version could never return, so it goes only with the rows that its policy reads."""
+        """Whether the site is to remove its version `dot` of a hidden or absent row, whose version here is `mine`.
+
+        A version that the site has written would not come again. It stays, unless it may have to follow a parent row.
+        """
         if mine and mine[:2] == dot[:2]:
             return bool(self._right.inputs) or node_of(dot[0]) != self._site_id
         return dot in (self._own.received if mine else self._own.held)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.base.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.dots.version_vectors import node_of
+from exdbsql.engine.mvcc.dots.version_vectors import is_resolution, node_of
 from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
 from exdbsql.engine.mvcc.tables.definition_compiler import RoleFilter, compiler
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -121,13 +121,18 @@ class SiteRights:
             transaction.rollback()
 
     def forbids(self, store: StoredTable, version: Version, other: Version) -> bool:
-        """Whether a confined site has made `version`, and may not replace the row of a concurrent one.
+        """Whether `version` may not replace the row of a concurrent one, because it stems from a confined site.
 
-        The voter that accepted the version lacked that row, so it could not apply the policies to it.
+        The voter that accepted the version lacked that row, so it could not apply the policies to it. So did a voter
+        that has discarded a site's insert. A site itself only protects its own rows from deletes.
         """
-        site = self.admission(node_of(version.dot[0]))
-        if site is None or other.row is None or self.admission(node_of(self._database.origin)):
+        here = node_of(self._database.origin)
+        if other.row is None or (self.admission(here) and (version.row or node_of(other.dot[0]) != here)):
             return False
+        if (site := self.admission(node_of(version.dot[0]))) is None:
+            return (
+                version.row is None and is_resolution(version.dot) and bool(self._database.dictionary.access.admissions)
+            )
         try:
             right = self.of(site, store, "DELETE" if version.row is None else "UPDATE")
         except (NotSupportedError, ProgrammingError):  # An unusable policy must not stop the voters' exchanges.

@@ -46,9 +46,8 @@ def checked_keys(store: StoredTable, keys: Sequence[Key], rows: Sequence[Row | N
 
 def _are_stored(kind: SqlType, values: Sequence[Any]) -> bool:
     converted = tuple(map(kind.coerce, values))
-    if kind.is_json or not (
-        kind.exact or kind.is_numeric or kind.is_temporal
-    ):  # The conversion does not look into every nested value.
+    is_nested = kind.is_json or not (kind.exact or kind.is_numeric or kind.is_temporal)
+    if is_nested:  # The conversion does not look into all of its parts.
         for value in filter(None, values):
             kind.format(value)
     if all(map(is_, converted, values)) or is_identical(converted, tuple(values)):

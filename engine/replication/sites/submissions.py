@@ -5,7 +5,7 @@
 2. No dot names two rows, and no timestamp is far ahead of the hub's clock.
 3. A change is an INSERT, UPDATE or DELETE of the hub's row, under the grants and policies of the site's role. It is
    judged before the merge, so a refused change can neither win nor lose a conflict.
-4. WITH CHECK sees the other rows of the exchange, such as a new parent. It then runs after the merge.
+4. WITH CHECK sees the incoming rows of other tables, such as a new parent. It then runs after the merge.
 """
 
 from collections import defaultdict
@@ -31,6 +31,7 @@ from exdbsql.schema.distribution.knowledge import Knowledge, is_site_filter, sit
 from exdbsql.schema.distribution.shipment import Change, ChangeColumns, ScratchMap, TableShipment, columns_of
 from exdbsql.schema.errors import DataError, Error, IntegrityError, NotSupportedError, OperationalError, ProtocolError
 from exdbsql.schema.model.admissions import Admission
+from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.sqlstate import DATETIME_FIELD_OVERFLOW, PROGRAM_LIMIT_EXCEEDED
 from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.types.codec import pack, unpack_tuples
@@ -55,6 +56,7 @@ class Submission:
         dots: Dots,
     ) -> None:
         self._rights, self._site, self._pending, self._store, self._dots = rights, site, pending, store, dots
+        self._dictionary = database.dictionary
         others = (counter for origin, counter in dots.vector.items() if node_of(origin) != site.node_id)
         self._latest = latest_plausible(database.clock_us(), max(others, default=0))
         self._claimed: Knowledge | None = None
@@ -130,6 +132,7 @@ class Submission:
     def permitted(self, some: Sequence[Change], target: MergeTarget) -> Sequence[Change]:
         """Apply rule 3. Return the changes that pass, and refuse the others."""
         changes = columns_of(some)
+        judges_tombstones = None in changes.rows and self._judges_tombstones()
         tests: dict[tuple[str, bool], dict[Key, Row]] = defaultdict(dict)
         errors = {key: _from_the_future() for key in compress(changes.keys, map(self._latest.__lt__, changes.counters))}
         for key, row, dot in zip(changes.keys, changes.rows, target.dots_of(changes.keys), strict=True):
@@ -138,8 +141,8 @@ class Submission:
                 tests["DELETE" if row is None else "UPDATE", False][key] = old
             if row is not None:
                 tests["INSERT" if old is None else "UPDATE", True][key] = row
-            elif old is None and (kind := self._test_of_tombstones()):
-                tests[kind][key] = row_of_key(self._store.definition, key)
+            elif old is None and judges_tombstones:
+                tests["DELETE", False][key] = row_of_key(self._store.definition, key)
         with self._rights.view(self._site) as view:
             for (command, is_new), rows in tests.items():
                 right = self._rights.of(self._site, self._store, command, is_new=is_new)
@@ -159,12 +162,20 @@ class Submission:
             for one in changes
         ]
 
-    def _test_of_tombstones(self) -> tuple[str, bool] | None:
-        """A row may come and go between two exchanges. If its key cannot decide, `SiteRights.forbids` does so later."""
-        is_new = not self._rights.of(self._site, self._store, "DELETE").is_granted
-        command = "INSERT" if is_new else "DELETE"
-        right = self._rights.of(self._site, self._store, command, is_new=is_new)
-        return (command, is_new) if right.is_by_key and not any(one.distributed for one in right.inputs) else None
+    def _judges_tombstones(self) -> bool:
+        """Whether a key decides about the delete of a row that the hub lacks. Otherwise `SiteRights.forbids` does later."""
+        right = self._rights.of(self._site, self._store, "DELETE")
+        return right.is_by_key and not any(one.distributed for one in right.inputs)
+
+    def too_late(self, some: Sequence[Change], target: MergeTarget) -> list[bool]:
+        """Tell which changes update a deleted row, if the role could not insert it again. The delete then wins."""
+        if self._rights.of(self._site, self._store, "INSERT", is_new=True).is_granted:
+            return []
+        may_update, changes = self._rights.of(self._site, self._store, "UPDATE").is_granted, columns_of(some)
+        return [
+            bool(may_update and change[1] and dot and change[3] <= self._latest and target.row_of(change[0]) is None)
+            for change, dot in zip(changes, target.dots_of(changes.keys), strict=True)
+        ]
 
     def _postpone(self, right: Right, rows: dict[Key, Row]) -> None:
         kept = self._postponed[-1][1] if self._postponed else {}
@@ -172,9 +183,13 @@ class Submission:
         kept.update([(len(self._postponed), pack(list(rows.items())))])
         self._postponed.append((right, kept))
 
+    def _root_of(self, store: StoredTable) -> int:
+        return (store.definition, *ancestors_of(self._dictionary, store.definition))[-1].id
+
     def check_postponed(self) -> Steps[None]:
         """Apply rule 4, without the commit lock."""
         inputs = {store for right, _ in self._postponed for store in right.inputs}
+        inputs -= {store for store in inputs if self._root_of(store) == self._root_of(self._store)}
         depends = any(store.distributed and store.distributed.conflicts.quarantine.by_dot for store in inputs)
         with self._rights.view(self._site) as view:
             for incoming in self._pending.live():

@@ -8,6 +8,7 @@ from confined_network import ConfinedNetwork
 
 from exdbsql.cluster.exchange import confinement, frames
 from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.shipment import TableShipment
 from exdbsql.schema.errors import (
     ClusterError,
     DataError,
@@ -402,3 +403,69 @@ def test_wide_rows_are_sent_in_smaller_frames(chain, monkeypatch):
     net.run(1, "INSERT INTO t VALUES (repeat('x', 500), 'site1')")
     with pytest.raises(Error, match="cannot send a row of more"):
         net.scatter(1, 0)
+
+
+def test_a_voter_does_not_decode_an_oversized_frame(chain):
+    piece = TableShipment("t", {}, [(key, None, 1, 1) for key in range(confinement.MAX_PIECE_ROWS + 1)])
+    with pytest.raises(ProtocolError, match="too many rows"):
+        chain().hosts[0].coordinator.received(1, frames.shipment_frame("1-1", piece)[0])
+
+
+@pytest.mark.parametrize("fetches_first", [False, True])
+@pytest.mark.parametrize("is_discarded", [False, True])
+def test_the_tombstone_of_another_site_spares_an_unsent_row(chain, fetches_first, is_discarded):
+    net = chain(NEWEST, QUARANTINE)
+    net.run(2, "INSERT INTO t VALUES ('c', 'site2', 5)")
+    net.run(1, "INSERT INTO t VALUES ('c', 'site2', 0)", f"DELETE FROM t WHERE NOT {is_discarded}")
+    net.scatter(1, 0)
+    net.hosts[0].do("resolve_quarantined", {"t": None}, None, keep="discard")
+    if fetches_first:
+        net.gather(2, 0)
+    net.scatter(2, 0)
+    net.scatter(0, 1, 2)
+    assert [net.run(node, "SELECT n FROM t WHERE id = 'c'") for node in range(3)] == [[(5,)], [], [(5,)]]
+
+
+@pytest.mark.parametrize(("site", "sql"), [(1, "INSERT INTO t VALUES ('c', 'site1', 0)"), (2, "DELETE FROM t")])
+def test_a_delivered_row_stays_although_another_voter_lacks_it(chain, site, sql):
+    net = chain(NEWEST, QUARANTINE, grant="SELECT, INSERT", voters=(0, 10))
+    net.run(2, "INSERT INTO t VALUES ('c', 'site2', 5)")
+    net.scatter(2, 0)
+    net.run(site, sql)
+    net.scatter(site, 10)
+    if site == 2:
+        net.scatter(site, 0)
+        net.hosts[0].do("resolve_quarantined", {"t": None}, None, keep="discard")
+    net.gather(0, 10)
+    net.gather(10, 0)
+    assert [net.run(node, "SELECT n FROM t WHERE id = 'c'") for node in net.voters] == [[(5,)]] * 2
+
+
+def test_a_new_row_does_not_satisfy_its_own_check(chain):
+    check = "n IN (SELECT n FROM t)"
+    net = chain(f"CREATE POLICY known ON t AS RESTRICTIVE FOR INSERT WITH CHECK ({check})")
+    net.run(1, "INSERT INTO t VALUES ('c', 'site1', 7)")
+    with pytest.raises(ProgrammingError, match="new row violates"):
+        net.scatter(1, 0)
+
+
+def test_a_delete_wins_against_a_site_that_can_only_update(chain):
+    net = chain(NEWEST, grant="SELECT, UPDATE")
+    net.gather(1, 0)
+    net.run(0, "DELETE FROM t WHERE id = 'a'")
+    net.run(1, "UPDATE t SET n = 9")
+    net.scatter(1, 0)
+    net.gather(1, 0)
+    assert net.run(1, "TABLE t") == net.run(0, "TABLE t")[:1] == [("b", "site1", 9)]
+    assert net.run(0, "SELECT rule FROM exdb_conflicts") == [("policy",)]
+
+
+def test_a_site_regains_the_version_that_a_lagging_voter_has_replaced(chain):
+    net = chain(key="shop, id", voters=(0, 10))
+    net.gather(10, 0)
+    net.run(10, "UPDATE t SET n = 9 WHERE id = 'a'")
+    net.gather(1, 10)
+    net.hosts[1].do("evict", {"t": lambda row: row[0] == "b"}, [10])
+    net.gather(1, 0)
+    net.gather(1, 10)
+    assert net.run(1, "SELECT n FROM t") == [(9,)]
