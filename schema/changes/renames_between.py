@@ -1,7 +1,8 @@
 """Finds what was renamed between two committed dictionaries of a node.
 
 Tables, their columns and sequences have IDs, and other objects have OIDs. The columns of views and the fields of types
-have only positions.
+have only positions. At a feature level where a rename changes the OID, a view or a type counts as renamed if exactly
+one new object has its definition.
 """
 
 from collections.abc import Container, Iterator, Sequence
@@ -26,11 +27,17 @@ def renames_between(before: Dictionary, after: Dictionary, ignored: Container[st
     found = Changes()
     changed = [one for one in changed_entries(parts_of(before), parts_of(after)) if one[1] not in ignored]
     new_names = {oid: ref for part, key, _, new in changed for ref, oid in _oids(after, part, key, new)}
+    added = {kind: [new for part, _, old, new in changed if part == kind and not old] for kind in ("types", "views")}
     for part, name, old, _ in changed:
         if part == "routines":
             found.overloaded.add(name)
         if old is not None and part in ("tables", "sequences"):
             _note_relation(found, before, after, old)
+        if part == "types" and old and not after.oids and name not in after.types:
+            alike = [one.name for one in added[part] if replace(old, name=one.name) == one]
+            if len(alike) == 1:
+                found.rename(Ref("type", name), alike[0])
+                continue
         for ref, oid in _oids(before, part, name, old):
             if new := new_names.get(oid):
                 found.rename(ref, new.member if ref.kind == "label" else new.name)
@@ -39,9 +46,15 @@ def renames_between(before: Dictionary, after: Dictionary, ignored: Container[st
         if old is not None and part == "types" and (kind := after.types.get(found.name(name))) and kind.is_composite:
             former, fields = (list(dict(one.attributes or ())) for one in (old, kind))
             _note_positions(found, name, former, fields)
-    views = (old for part, name, old, _ in changed if part == "views" and old and found.name(name) in after.views)
+    views = (old for part, name, old, _ in changed if part == "views" and old)
     for view in sorted(views, key=lambda one: -len(views_reading(before, {one.name}))):  # A reader comes later.
-        _note_view(found, before, after, view)
+        if not after.oids and view.name not in after.views:
+            alike = [one.name for one in added["views"] if _has_same_query(found, before, after, view, one)]
+            if len(alike) == 1:
+                found.dropped.discard(Ref("relation", view.name))
+                found.rename(Ref("relation", view.name), alike[0])
+        if found.name(view.name) in after.views:
+            _note_view(found, before, after, view)
     return found
 
 
@@ -87,19 +100,25 @@ def _columns(dictionary: Dictionary, table: Table) -> dict[object, str]:
 
 def _note_view(found: Changes, before: Dictionary, after: Dictionary, old: View) -> None:
     """A view that was dropped and created again has the same OID, so only an equal query proves a column's rename."""
-    new, text = after.views[found.name(old.name)], StoredText(old.query, "query", old)
+    new = after.views[found.name(old.name)]
     with suppress(DataError, NotSupportedError, ProgrammingError):
         former = definition_binder().column_names(old.name, before)
         names = definition_binder().column_names(new.name, after)
         found.reshaped.add(old.name)
-        with suppress(DataError, NotSupportedError, ProgrammingError):
-            restored = replace(after, views=after.views.set(new.name, replace(old, name=new.name)))
-            followed = followed_entry(place_of("views", old.name, text, found), text, before, restored, found)
-            if explicit_query(followed, after) == explicit_query(new, after):
-                for name, new_name in zip(former, names, strict=True):
-                    found.rename(Ref("column", old.name, name), new_name)
-                return
-        _note_positions(found, old.name, former, names)
+        if _has_same_query(found, before, after, old, new):
+            for name, new_name in zip(former, names, strict=True):
+                found.rename(Ref("column", old.name, name), new_name)
+        else:
+            _note_positions(found, old.name, former, names)
+
+
+def _has_same_query(found: Changes, before: Dictionary, after: Dictionary, old: View, new: View) -> bool:
+    text = StoredText(old.query, "query", old)
+    restored = replace(after, views=after.views.set(new.name, replace(old, name=new.name)))
+    with suppress(DataError, NotSupportedError, ProgrammingError):
+        followed = followed_entry(place_of("views", new.name, text, Changes()), text, before, restored, found)
+        return explicit_query(followed, after) == explicit_query(new, after)
+    return False
 
 
 def followed_entry(place: Place, text: StoredText, before: Dictionary, after: Dictionary, changes: Changes) -> Any:

@@ -17,7 +17,7 @@ from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS, Trigger
 from exdbsql.schema.structures.copies import replace
 
-_SYSTEM_COLUMNS: Final = ("tableoid", "ctid", "xmin", "xmax", "cmin", "cmax")
+SYSTEM_COLUMNS: Final = ("tableoid", "ctid", "xmin", "xmax", "cmin", "cmax")
 
 
 def _relation_key(dictionary: Dictionary, name: str, role: str) -> ObjectKey:
@@ -137,7 +137,7 @@ def _check_condition(trigger: Trigger, table: Table | None) -> None:
             raise _invalid("statement trigger's WHEN condition cannot reference column values")
         if (event := "INSERT" if side == "old" else "DELETE") in trigger.events:
             raise _invalid(f"{event} trigger's WHEN condition cannot reference {side.upper()} values")
-        if side == "new" and trigger.timing == "BEFORE" and column in _SYSTEM_COLUMNS:
+        if side == "new" and trigger.timing == "BEFORE" and column in SYSTEM_COLUMNS:
             raise NotSupportedError("BEFORE trigger's WHEN condition cannot reference NEW system columns")
         if side == "new" and trigger.timing == "BEFORE" and generated and column in (None, *generated):
             detail = "A whole-row reference is used and the table contains generated columns."

@@ -156,6 +156,14 @@ def _constant_reference(text: str, constant: nodes.String, kind: str) -> Iterato
             yield Reference(kind, parts, start, end, value[name[-1].end :])
 
 
+def cast_strings(text: str) -> Iterator[int]:
+    """The start of each string whose cast does not read it as the name of an object."""
+    for offset, tree in trees(text):
+        for cast in find_all(tree, nodes.Cast):
+            if isinstance(cast.operand, nodes.String) and not _constant_kind(cast):
+                yield offset + cast.operand.start
+
+
 def implied_casts(text: str) -> Iterator[int]:
     """The end of each string constant that is a regclass only because of the function that takes it."""
     for offset, tree in trees(text) if "pg_" in text.lower() else ():

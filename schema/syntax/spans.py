@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from itertools import accumulate
 
 from exdbsql.schema.lexer.tokens import tokenize
-from exdbsql.schema.syntax import nodes, operators
+from exdbsql.schema.syntax import from_items, nodes, operators
 from exdbsql.schema.syntax.reader import Reader
 from exdbsql.schema.syntax.tree import leftmost
 
@@ -18,6 +18,15 @@ def operand_start(text: str, node: nodes.Node) -> int:
     first = bisect_left(tokens, leftmost(node), key=lambda token: token.start)
     depths = accumulate((one.is_symbol("(") - one.is_symbol(")") for one in tokens[first:]), initial=0)
     return tokens[first + min(depths)].start
+
+
+def table_span(text: str, table: nodes.TableRef) -> Span:
+    """The span of a table's name with its ONLY, parentheses or ``*``."""
+    start = table.start
+    if table.only:
+        start = next(one.start for one in reversed(tokenize(text[:start])) if one.is_word("only"))
+    from_items.read_table(reader := _reader_at(text, start))
+    return start, reader.end
 
 
 def operator_site(text: str, node: nodes.Operation) -> tuple[Span, int, Span]:

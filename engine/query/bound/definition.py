@@ -7,9 +7,12 @@ from typing import TypeVar, cast
 
 from exdbsql.engine.query.binder.definitions import selected
 from exdbsql.engine.query.bound.binding import bind_text, column_names, parsed_statements, prefix_of, row_type_of
+from exdbsql.engine.query.bound.fixed_columns import fixed_targets, joined_items
 from exdbsql.engine.query.semantics.name_log import NameLog, Referent
+from exdbsql.engine.query.semantics.scope import Source
 from exdbsql.schema.bound.changes import Changes
 from exdbsql.schema.bound.refs import Ref, database_of, routine_ref, spelled_objects
+from exdbsql.schema.changes.trigger_changes import SYSTEM_COLUMNS
 from exdbsql.schema.ddl.routine_constants import named_routine
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, sibling_name
@@ -117,6 +120,30 @@ class BoundDefinition:
         yield from chain(*self.stars.values(), *self.log.joins.values())
 
     @cached_property
+    def unread_columns(self) -> dict[syntax.Target, Referent]:
+        """The columns that only hold a place in a join (:mod:`exdbsql.engine.query.bound.fixed_columns`)."""
+        fixed = {
+            (item, at): one for item in self.all(syntax.DerivedTable) for at, one in enumerate(fixed_targets(item))
+        }
+        read = {(one.source.item, one.position) for one in self.referents() if one.source} if fixed else set()
+        unread = (one for key, one in fixed.items() if key not in read and one.value in self.columns)
+        return {one: self.columns[one.value][1] for one in unread}
+
+    def can_fix_columns(self, source: Source) -> bool:
+        """Whether a subquery can replace a joined table. It would have no sample, key, row type, system column or schema."""
+        item, log, table = source.item, self.log, source.table
+        listed = {one.start for one in chain(self.columns, self.stars)}
+        peers = {one for join in self.all(syntax.Join) if item in joined_items(join) for one in joined_items(join)}
+        return not (
+            not isinstance(item, syntax.TableRef)
+            or item.sample
+            or (table and any(key.name in log.keys for key in table.unique_keys))
+            or any(row.item is item and at not in listed for at, row in log.rows.items())
+            or any(one.parts[-1] in SYSTEM_COLUMNS and one not in self.columns for one in self.all(syntax.ColumnRef))
+            or any(one.alias == source.alias and one.item in peers - {item} for one in log.sources.values())
+        )
+
+    @cached_property
     def written(self) -> list[tuple[Token | None, Ref]]:
         """The columns and fields that it assigns, and the constraints of ON CONFLICT, each with its name in the text."""
         found: list[tuple[Token | None, Ref]] = []
@@ -144,7 +171,8 @@ class BoundDefinition:
     def references(self) -> set[Ref]:
         """See `Definition`."""
         routines = chain(self.routines.values(), *map(self.callees, calls_in(self.stored.text)))
-        columns = [*(one.ref for one in self.referents()), *(ref for _, ref in self.written)]
+        unread = set(map(id, self.unread_columns.values()))
+        columns = [*(one.ref for one in self.referents() if id(one) not in unread), *(ref for _, ref in self.written)]
         if self.stored.place == "body" and in_startup_schema():
             # As in release 0.3.0, a start-up schema may drop the columns that a body does not name.
             names = {token.value for token in scan(self.text)}
@@ -174,11 +202,16 @@ class BoundDefinition:
 
     def is_equivalent(self, other: "BoundDefinition", changes: Changes) -> bool:
         """See `Definition`."""
+        for (node, old), new in zip(self.joined_rows.items(), other.joined_rows.values(), strict=False):
+            if [one.name for one in old if one.ref not in changes.dropped] != [one.name for one in new]:
+                sources = (self.log.sources.get(one.start) for one in self.items_of_row(node))
+                if any(one and one.owner in changes.reshaped and self.can_fix_columns(one) for one in sources):
+                    return False
         return [one for _, one in self.meaning(changes)] == [one for _, one in other.meaning(Changes())]
 
     @cached_property
     def joined_rows(self) -> dict[syntax.Node, list[Referent]]:
-        """The columns of each whole row of a join. Unlike those of a table, they never change."""
+        """The columns of each whole row of a join. They stay the same wherever `can_fix_columns` holds."""
         partial = {*self.columns, *self.stars, *(one.operand for one in self.all(syntax.Field))}
         found: dict[syntax.Node, list[Referent]] = {}
         for node in (one for one in self.nodes if isinstance(one, syntax.ColumnRef | syntax.Star)):
@@ -187,6 +220,12 @@ class BoundDefinition:
                 pairs = zip(row.names, row.joined, strict=True)
                 found[node] = [Referent(name, one.source, one.index, (), False) for name, one in pairs]
         return found
+
+    def items_of_row(self, node: syntax.Node) -> list[syntax.FromItem]:
+        """The items of the joins that have the alias of one of the `joined_rows`."""
+        alias = self.log.rows[node.start].alias
+        joins = (one for one in self.all(syntax.Join) if one.alias and one.alias.name == alias)
+        return [item for join in joins for item in joined_items(join)]
 
     def meaning(self, changes: Changes) -> list[tuple[syntax.Node, object]]:
         """What each node means, with the names that the objects have after some changes."""
@@ -205,7 +244,6 @@ class BoundDefinition:
             if isinstance(node, syntax.ColumnRef | syntax.Star):
                 row = None if node in self.columns else log.rows.get(node.start)
                 yield "row", row and row.item and numbers.get(row.item), log.arguments.get(node.start)
-                yield [one.name for one in self.joined_rows.get(node, ()) if one.ref not in changes.dropped]
             elif isinstance(node, syntax.Target):
                 yield node.label or log.labels.get(node.start)
             elif isinstance(node, syntax.Join):

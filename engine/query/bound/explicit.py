@@ -4,10 +4,10 @@ from collections.abc import Container, Iterator
 
 from exdbsql.engine.query.bound.binding import column_names
 from exdbsql.engine.query.bound.definition import BoundDefinition
+from exdbsql.engine.query.bound.fixed_columns import as_subquery, fixed_targets, joined_items
 from exdbsql.engine.query.bound.printer import dotted, keep_labels
 from exdbsql.engine.query.semantics.name_log import Referent
 from exdbsql.schema.bound.changes import Changes
-from exdbsql.schema.bound.refs import Ref
 from exdbsql.schema.lexer.identifiers import quote_name, quote_names
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import scan
@@ -43,8 +43,11 @@ def explicit_text(bound: BoundDefinition, changes: Changes, after: Dictionary) -
                 _expand(bound, star, edits)
         text = bound.edited(edits)
         if not edits or ").*" not in canonical_text(text):
-            return text
+            break
         bound, edits = BoundDefinition(bound.stored._replace(text=text), bound.dictionary), {}
+    if changes.dropped and bound.all(syntax.Join):
+        return _without_dropped(BoundDefinition(bound.stored._replace(text=text), bound.dictionary), changes)
+    return text
 
 
 def _qualified_columns(bound: BoundDefinition, names: Container[str]) -> Edits:
@@ -98,23 +101,36 @@ def _join_columns(bound: BoundDefinition) -> Edits:
 
 
 def _fixed_relations(bound: BoundDefinition, changes: Changes, resized: Container[str]) -> Edits:
-    """Replace a changed relation by a query of its present columns, if no list of names could stand for them."""
-    lists = [*bound.joined_rows.values(), *filter(_has_hidden_column, bound.stars.values())]
-    items: set[object] = {one.source.item for columns in lists for one in columns if one.source}
-    for join in bound.all(syntax.Join):
-        if join.alias and join.alias.columns:  # These aliases go by position.
-            sources = (bound.log.sources.get(one.start) for one in find_all(join, syntax.TableRef))
-            items.update(one.item for one in sources if one and one.owner in resized)
-    edits = {}
-    for item in (one for one in bound.all(syntax.TableRef) if one in items and not (one.only or one.sample)):
+    """Replace changed tables by subqueries (:mod:`exdbsql.engine.query.bound.fixed_columns`)."""
+    hidden = filter(_has_hidden_column, bound.stars.values())
+    items: set[object] = {one.source.item for columns in hidden for one in columns if one.source}
+    items.update(one for node in bound.joined_rows for one in bound.items_of_row(node))
+    by_position, edits = _aliased_by_position(bound), Edits()
+    for item in bound.all(syntax.TableRef):
         if (source := bound.log.sources.get(item.start)) and source.owner in changes.reshaped:
-            listed = ", ".join(
-                "NULL AS " * (Ref("column", source.owner, name) in changes.dropped) + quote_name(name)
-                for name in source.owners[0][1]
-            )
-            query = f"(SELECT {listed} FROM {bound.text[item.start : item.end]})"
-            edits[item.start, item.end] = query if item.alias else f"{query} {quote_name(source.alias)}"
+            is_fixed = item in items or (item in by_position and source.owner in resized)
+            if is_fixed and bound.can_fix_columns(source):
+                edits |= as_subquery(bound.text, item, source)
     return edits
+
+
+def _aliased_by_position(bound: BoundDefinition) -> set[syntax.FromItem]:
+    return {one for join in bound.all(syntax.Join) if join.alias and join.alias.columns for one in joined_items(join)}
+
+
+def _without_dropped(bound: BoundDefinition, changes: Changes) -> str:
+    """The text without the unread columns that are dropped. NULL keeps a position that an alias may count."""
+    lost = {target: one.name for target, one in bound.unread_columns.items() if one.ref in changes.dropped}
+    edits = {}
+    for item in bound.all(syntax.DerivedTable):
+        if lost.keys() & (targets := fixed_targets(item)):
+            count = len(targets if item in _aliased_by_position(bound) else item.alias.columns if item.alias else ())
+            edits[targets[0].start, targets[-1].end] = ", ".join(
+                f"NULL AS {quote_name(one.label or lost[one])}" if one in lost else bound.text[one.start : one.end]
+                for at, one in enumerate(targets)
+                if one not in lost or at < count
+            )
+    return bound.edited(edits)
 
 
 def _has_hidden_column(columns: list[Referent]) -> bool:

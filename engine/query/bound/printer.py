@@ -22,6 +22,7 @@ from exdbsql.schema.model.queries import mentioned_names
 from exdbsql.schema.model.references import Edits
 from exdbsql.schema.model.stored_calls import calls_in, function_table_end
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.spans import table_span
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.versioning.startup import in_startup_schema
 
@@ -119,6 +120,9 @@ class Printer:
             span = (item.alias.start, item.alias.end) if item.alias else (self._end(item),) * 2
             keyword = "" if item.alias and not bound.token(span[0]).is_word("as") else " AS "
             self._edits[span] = keyword + quote_name(alias) + f"({quote_names(listed)})" * bool(listed)
+            for select in (one for one in bound.all(syntax.Select) if item in one.from_ and one.targets):
+                if (first := bound.token(select.targets[0].value.start)).is_word("table"):  # It takes no alias.
+                    self._edits[first.start, first.end] = "SELECT * FROM"
 
     def keeps_alias(self, old: str, new: str) -> bool:
         """Whether a renamed relation needs its old name as an alias."""
@@ -131,7 +135,7 @@ class Printer:
 
     def _end(self, item: syntax.FromItem) -> int:
         return (
-            item.end
+            table_span(self._bound.text, item)[1]
             if isinstance(item, syntax.TableRef)
             else function_table_end(self._bound.text, 0, cast(syntax.FunctionTable, item))
         )

@@ -139,3 +139,13 @@ def test_definitions_keep_their_objects(owner, connect, query, definition, scrip
     run(owner, f"CREATE FUNCTION s.f(numeric) RETURNS int RETURN 1; CREATE SEQUENCE s.n; {definition}")
     run(owner if is_own else connect(), script)
     assert query(owner, use) == [(1,)]
+
+
+@pytest.mark.parametrize("script", KEEPING[8:11])
+def test_a_view_follows_renames_that_change_oids(script):
+    with Database("db", Engine(Dictionary())) as database:
+        database.engine.before_ddl = lambda: False  # The answer of a cluster at an earlier feature level.
+        run(con := database.connect(), SETUP)
+        run(database.connect(), f"BEGIN; {script}; COMMIT")
+        assert not database.engine.dictionary.oids
+        assert con.execute("TABLE w").fetchall() == ROWS
