@@ -48,6 +48,9 @@ SHARE: Final = 4
 BRIEF: Final = 512 << 10
 """The bytes of a checkpoint that a brief call writes at most, apart from finishing a record."""
 
+_FEW_RESIDENT: Final = 16 * BRIEF
+"""With fewer bytes of tables in memory, one brief call may make a checkpoint valid before the commit returns."""
+
 QUIET_CALLS: Final = 8
 QUIET_BYTES: Final = 128 << 10
 """After so many calls without a commit, each call writes this much. Beside small commits it writes one record."""
@@ -203,7 +206,7 @@ class Checkpoints:
             try:
                 self._is_beginning = self._database.disk.is_open and self.is_due
                 self._start(make)
-                if self._is_beginning:  # with few tables in memory, it is valid before the commit returns
+                if self._is_beginning and resident_bytes([*self._database.tables_by_id.values()]) < _FEW_RESIDENT:
                     self._write(BRIEF)
             except Error as error:
                 self._give_up(error)
