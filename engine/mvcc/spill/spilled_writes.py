@@ -350,7 +350,7 @@ class SpilledWrites(LargeWrites):
         other = copy(self)
         other.staged, other.proofs, other.rejected, other.skips = None, {}, {}, {}
         other.sample = KeySample(self.sample.threshold, self.sample.keys)
-        other._replace_spaces(KeySpace.pinned)
+        other._replace_spaces(lambda space: space.pinned())
         return other
 
     def thaw(self) -> None:

@@ -23,6 +23,8 @@ _IN_MEMORY_PER_DISK: Final = 12
 _VALUES_PER_DISK: Final = 48
 """For a table in memory, so many rows or entries, and so many logged values, count as one of them."""
 _SAMPLED_ROWS: Final = 101
+_STAGED_COPIES: Final = 4
+"""Without files, a node holds the parts, the encoded rows, their index entries and the decoded rows."""
 
 _COPIED_PER_WRITTEN: Final = 10
 """An altered table with spilled writes is copied. That is worth it for up to so many rows for each written one."""
@@ -41,7 +43,7 @@ def spill_for_commit(transaction: "Transaction") -> None:
                 if database.in_cluster or database.redo is not None:
                     cost += rows * len(store.definition.columns) // _VALUES_PER_DISK
             total += cost
-            if total > MOST_UNSTAGED and _may_stage(database, store, rows):
+            if total > MOST_UNSTAGED and _may_stage(transaction, store, rows):
                 run_cancellable(transaction, partial(spill_table, transaction, store))
                 total -= cost
                 # In a cluster, all nodes add the rows in the same order.
@@ -58,9 +60,12 @@ def _keeps_entries(store: StoredTable, writes: Writes) -> bool:
     )
 
 
-def _may_stage(database: "EngineState", store: StoredTable, rows: int) -> bool:
+def _may_stage(transaction: "Transaction", store: StoredTable, rows: int) -> bool:
     """Below feature level 4, certification lists no staged keys, which aborts more of the other commits."""
-    has_room = database.allowed_growth is None or database.placement.allows_disk(store.definition)
+    database = transaction._database
+    needed = database.memory_used + _STAGED_COPIES * max(transaction.bytes_bound, rows * ROW_BYTES)
+    fits = database.allowed_growth is None and (database.memory_limit is None or needed <= database.memory_limit)
+    has_room = fits or database.placement.allows_disk(store.definition)
     if not (store.is_on_disk or (has_room and database.has_other_writers())):
         return False
     return database.has_level_4() and (store.is_committed or store.count() < _COPIED_PER_WRITTEN * rows)

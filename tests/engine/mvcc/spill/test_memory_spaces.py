@@ -11,6 +11,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.memory.staged_rows import StagedRows
 from exdbsql.engine.mvcc.spill.memory_spaces import MEMORY
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 
 pytestmark = pytest.mark.memory_store
 
@@ -39,12 +40,20 @@ def test_a_staged_commit_opens_no_files_and_keeps_the_order_and_the_memory_limit
         con, other = database.connect(), database.connect()
         con.execute("CREATE TABLE t (id int PRIMARY KEY, body text UNIQUE)")
         con.commit()
-        for session, sign in (con, -1), (other, 1):
-            session.execute(
-                f"INSERT INTO t SELECT {sign} * g, rpad({sign} * g || '', 1000) FROM generate_series(1, 500) g"
-            )
-        con.commit()
-        with pytest.raises(exdbsql.OperationalError) as refusal:
-            other.commit()
-        assert (refusal.value.sqlstate, applied, database.engine.disk.is_open) == ("53200", [1], False)
+        load = "INSERT INTO t SELECT -g, rpad(g::text, 1000) FROM generate_series(?::int, ?::int) g"
+        for session, first, last in (con, 1, 100), (other, 101, 500):  # The copies of the second do not fit.
+            session.execute(load, (first, last))
+            session.commit()
+            assert (applied, database.engine.disk.is_open) == ([1], False)
         assert [row[0] for row in con.execute("TABLE t")] == list(range(-1, -501, -1))
+
+
+def test_writes_and_their_copy_change_apart():
+    with exdbsql.connect() as con:
+        con.execute("CREATE TABLE t (id int PRIMARY KEY, n int UNIQUE)")
+        con.commit()
+        writes = SpilledWrites(MEMORY, con.session.engine.table("t"))
+        writes[1] = (1, 1)
+        other = writes.copy()
+        writes[1], other[2] = None, (2, 2)
+        assert (dict(writes.items()), dict(other.items())) == ({1: None}, {1: (1, 1), 2: (2, 2)})
