@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from exdbsql.cluster.core.raft import Core
 
 SITE_JOIN_MS: Final = 20
-"""Confined sites join in groups, so far apart for each member. Each change sends the whole list to every member."""
+"""Joining confined sites wait this long, times the members, after a change. Each change sends the list to all."""
 
 
 class Membership:

@@ -32,7 +32,7 @@ SLOWEST_BYTES_PER_MS: Final = 16
 """The rate that a site assumes for its link before it resends proposals."""
 
 SITES_PER_RETRY: Final = 100
-"""The leader sends about so many batches in `retry_ms`, at most."""
+"""With more sites than this, the interval between batches grows in proportion."""
 
 START_BURST: Final = 16
 START_BEATS: Final = 10

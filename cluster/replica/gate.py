@@ -151,6 +151,7 @@ class Gate:
         return passed
 
     def _may_see(self, entry: Entry) -> bool:
+        """The leader withholds such an entry itself, except in the Appends that it sends during long work."""
         return entry.kind != COMMAND or not self._core.config.confinement.is_confidential(entry.data)
 
     def _redacted(self, entry: Entry) -> Entry:

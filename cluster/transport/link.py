@@ -24,7 +24,7 @@ from exdbsql.cluster.threads.event_loop import READ_BYTES, EventLoop, Selector
 from exdbsql.cluster.threads.strand import Strand
 from exdbsql.cluster.transport.frames import PING, PONG
 from exdbsql.cluster.transport.secret import Proof
-from exdbsql.cluster.transport.wire import Frame, FrameReader, encode_frame
+from exdbsql.cluster.transport.wire import Frame, FrameReader, SiteReader, encode_frame
 from exdbsql.schema.errors import ProtocolError
 
 log = logging.getLogger("exdbsql.cluster")
@@ -127,7 +127,8 @@ class Link(asyncio.Protocol):
         addr: the address that was dialled.
         proof: the exchange that proves the cluster secret, if one has begun.
         site: the node ID and the key in the other end's certificate, if that is a confined site's.
-        budget: the traffic that such a site has left, after the handshake.
+        budget: the traffic that such a site has left.
+        refusal: the reply to the first data of a site that has no budget.
         was_admitted: the handshake has succeeded.
         node_id: the node at the other end, or -1 until the handshake has told.
         incarnation: the incarnation at the other end.
@@ -146,6 +147,7 @@ class Link(asyncio.Protocol):
         self.proof: Proof | None = None
         self.site: tuple[int, str] | None = None
         self.budget: Budget | None = None
+        self.refusal: Frame = []
         self._slices: deque[bytes] = deque()
         self.was_admitted = False
         self.node_id = -1
@@ -277,14 +279,16 @@ class Link(asyncio.Protocol):
 
     def _take_slices(self) -> None:
         """Handle a confined site's data as far as its budget allows, and the rest later."""
+        if self.budget is None:
+            self.send_last(self.refusal)
+            return
+        assert isinstance(self.reader, SiteReader)
         while self._slices and not (self._is_deaf or self.closed.done()):
-            if self.budget is not None and (wait_ms := self.budget.wait_ms(1000 * monotonic())):
+            if wait_ms := self.budget.wait_ms(1000 * monotonic()):
                 self._strand.call_later(wait_ms / 1000, self._take_slices)
                 return
-            data, self.reader.inflated = self._slices.popleft(), 0
-            count = self._take(data)
-            if self.budget is not None:
-                self.budget.left -= len(data) + self.reader.inflated + count * FRAME_COST
+            count = self._take(data := self._slices.popleft())
+            self.budget.left -= max(len(data), self.reader.cost) + count * FRAME_COST
         self._resume_reading()
 
     def _resume_reading(self) -> None:

@@ -57,6 +57,7 @@ from exdbsql.cluster.transport.wire import (
     SITE_FRAME_LIMIT,
     SITE_MESSAGE_LIMIT,
     Frame,
+    SiteReader,
     encode_frame,
 )
 from exdbsql.schema import sqlstate
@@ -79,7 +80,7 @@ MAX_STRANGERS: Final = 128
 MANY_REFUSALS: Final = 1000
 """So many different ones are remembered: what a stranger says is in them."""
 
-CONNECTION_COST: Final = 4 * 1024 * 1024
+CONNECTION_COST: Final = 2 * 1024 * 1024
 """The bytes that each connection adds to the traffic of a confined site."""
 
 MAX_DOUBLINGS: Final = 5
@@ -471,7 +472,7 @@ class TcpTransport:
         self._strangers[link] = None
         if self.parameters.ssl_params is not None:
             link.site = site_of_peer(link.transport.get_extra_info("ssl_object"))
-        if self._requires_secret and link.site is None:
+        if self._requires_secret:
             link.reader.limit = UNAUTHENTICATED_LIMIT
         refused = self._network.refusal(link.transport)
         if refused:
@@ -481,6 +482,20 @@ class TcpTransport:
         elif not link.dialled:
             self._limit_handshake(link)
             self._limit_strangers()
+            if link.site is not None:
+                self._open_to_site(link, *link.site)
+
+    def _open_to_site(self, link: Link, site: int, key: str) -> None:
+        """Judge a confined site before any of its data is decoded."""
+        if (refusal := self._acceptor.judge_key(site, key)) is None:
+            budget = self._acceptor.budget_of(site)
+            if not budget.wait_ms(1000 * self._loop.time()):
+                budget.left -= CONNECTION_COST
+                link.budget, link.reader = budget, SiteReader()
+                return
+            refusal = Refusal("admission", f"site {site} exceeds its limit on traffic", refused_by=self.node_id)
+        self._say(f"refused {link.peer_host}: {refusal.message}", site)
+        link.refusal = refusal.to_frame()
 
     def _limit_strangers(self) -> None:
         """Only so many at once, for each may make this node keep as much as a handshake needs: the oldest has had its
@@ -648,7 +663,8 @@ class TcpTransport:
             return
         hello = read_hello(frame)
         if link.site is not None:
-            if why := self._site_refusal(link.site[0], hello):
+            if hello.node_id != link.site[0] or not hello.hub_only or hello.channel not in (CONTROL, *SITE_CHANNELS):
+                why = f"the certificate is valid only for node {link.site[0]} with hub_only"
                 self._refuse(link, Refusal("admission", why, refused_by=self.node_id), link.site[0])
                 return
             hello = replace(hello, addr="", digests=(), lineage=(), known_levels=(), site_key=link.site[1])
@@ -665,20 +681,10 @@ class TcpTransport:
         if refusal is not None:
             self._refuse(link, refusal, hello.node_id)
         elif peer.links() and peer.incarnation != hello.incarnation:
-            if link.site is not None:
-                self._acceptor.budget_of(hello.node_id).left -= CONNECTION_COST
             link.deciding = True
             self._spawn(self._settle_taken_id(link, hello, peer))
         else:
             self._welcome(link, hello)
-
-    def _site_refusal(self, site: int, hello: Hello) -> str:
-        if hello.node_id != site or not hello.hub_only or hello.channel not in (CONTROL, *SITE_CHANNELS):
-            return f"the certificate is valid only for node {site} with hub_only"
-        budget = self._acceptor.budget_of(site)
-        if budget.wait_ms(1000 * self._loop.time()):
-            return f"site {site} exceeds its limit on traffic"
-        return ""
 
     def _refuse(self, link: Link, refusal: Refusal, node_id: int = -1) -> None:
         self._say(f"refused {link.peer_host}: {refusal.message}", node_id)
@@ -726,8 +732,6 @@ class TcpTransport:
         link.reader.limit = FRAME_LIMIT
         if link.site is not None:
             link.reader.limit = SITE_FRAME_LIMIT if hello.channel == SITE_CHANNELS[1] else SITE_MESSAGE_LIMIT
-            link.budget = self._acceptor.budget_of(hello.node_id)
-            link.budget.left -= CONNECTION_COST
         if self._direct_polling is not None and hello.channel == CONTROL:
             link.poll_directly(self._direct_polling)
         peer = self._peer(hello.node_id)

@@ -11,6 +11,7 @@
 """
 
 import zlib
+from collections.abc import Sized
 from typing import Any, Final
 
 import msgpack
@@ -29,6 +30,9 @@ SITE_FRAME_LIMIT: Final = 16 * 1024 * 1024
 
 SITE_MESSAGE_LIMIT: Final = 256 * 1024
 """The same on its other connections."""
+
+SITE_VALUES: Final = 2_000_000
+"""The most values in the frames that one slice of its data completes. A list or a map counts as 8 more."""
 
 COMPRESS_FROM: Final = 512
 """Bodies below so many bytes are never compressed: it would cost more than it saves."""
@@ -61,11 +65,10 @@ def encode_frame(frame: Frame, compression_level: int = 0) -> bytes:
 class FrameReader:
     """Cuts a stream of bytes into frames; feed it whatever arrives."""
 
-    __slots__ = ("_buffer", "_needed", "inflated", "limit")
+    __slots__ = ("_buffer", "_needed", "limit")
 
     def __init__(self, limit: int = HANDSHAKE_LIMIT) -> None:
         self.limit = limit
-        self.inflated = 0  # the bytes that decompression has produced
         self._buffer = bytearray()
         self._needed = 4  # bytes in the buffer before it is worth looking at again
 
@@ -110,14 +113,43 @@ class FrameReader:
     def _decode(self, body: bytes, compressed: bool) -> Frame:
         if compressed:
             body = _inflate(body, self.limit)
-            self.inflated += len(body)
         try:
-            frame = _unpack(body, strict_map_key=False, ext_hook=_refuse_extension)
+            frame = self._unpack(body)
         except (ValueError, TypeError, RecursionError, msgpack.UnpackException) as error:
             raise ProtocolError(f"a frame is not msgpack: {error}") from None
         if type(frame) is not list or not frame or type(frame[0]) is not int:
             raise ProtocolError("a frame must be an array that begins with its kind")
         return frame
+
+    def _unpack(self, body: bytes) -> Any:
+        return _unpack(body, strict_map_key=False, ext_hook=_refuse_extension)
+
+
+class SiteReader(FrameReader):
+    """Also bounds the work of decoding, because a few compressed bytes can hold millions of lists.
+
+    Attributes:
+        cost: the bytes that the last `feed` has decoded, and 8 for each value.
+    """
+
+    __slots__ = ("_values", "cost")
+
+    def feed(self, data: bytes) -> list[Frame]:
+        self.cost = self._values = 0
+        return super().feed(data)
+
+    def _unpack(self, body: bytes) -> Any:
+        self.cost += len(body)
+        hooks = {"list_hook": self._count, "object_hook": self._count, "ext_hook": _refuse_extension}
+        return _unpack(body, strict_map_key=False, max_array_len=SITE_VALUES, max_map_len=SITE_VALUES // 2, **hooks)
+
+    def _count(self, container: Sized) -> Sized:
+        values = 8 + len(container)
+        self._values += values
+        self.cost += 8 * values
+        if self._values > SITE_VALUES:
+            raise ProtocolError(f"a confined site has sent more than {SITE_VALUES} values at once")
+        return container
 
 
 def _inflate(body: bytes, limit: int) -> bytes:

@@ -12,8 +12,8 @@ from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
 from typing import Any, Final, Self
 
-from exdbsql.commands.cluster_statements import AlterCluster
 from exdbsql.commands.definitions.roles import STARTUP_DATABASE, hiding_passwords
+from exdbsql.commands.syntax.cluster_syntax import AlterCluster
 from exdbsql.commands.syntax.control import parse_control
 from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.common.interface import IDLE

@@ -7,7 +7,7 @@ from exdbsql.schema.changes.policy_entries import policies_naming, with_policy_r
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model.access import ATTRIBUTES, PUBLIC, SUPERUSER, Acl, Grant, ObjectKey, Role, denied
 from exdbsql.schema.model.access_actions import ConfigureRole, DefineRole, DropRoles, GrantRoles, RenameRole
-from exdbsql.schema.model.admissions import Admission
+from exdbsql.schema.model.admissions import SAME_LOGINS, Admission
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.persistent_map import PersistentMap
@@ -101,6 +101,8 @@ class RoleChanges:
             self._require_manager("alter role", superuser=restricted)
         if role.name == SUPERUSER and not attributes >= {"superuser", "login"}:
             raise denied("the built-in superuser must keep the attributes SUPERUSER and LOGIN")
+        if "superuser" in attributes and (sites := self._admissions_naming(role.name)):
+            raise denied(f'role "{role.name}" belongs to confined site {sites[0].node_id}, and cannot be a superuser')
         self._put(replace(role, attributes=attributes, **{k: v for k, v in options.items() if k not in ATTRIBUTES}))
         for membership in action.memberships:
             for name in (*membership.roles, *membership.members):
@@ -204,10 +206,12 @@ class RoleChanges:
     def admit(self, wanted: Admission) -> None:
         """ALTER CLUSTER ADMIT SITE. An empty key stands for the present one."""
         access, site = self.access, wanted.node_id
+        former = access.admissions.get(site, Admission(site, "", ""))
+        if wanted.logins == SAME_LOGINS:
+            wanted = wanted._replace(logins=former.logins)
         for name in wanted.roles:
             if access.role(name).superuser:
                 raise _not_admitted(site, f'role "{name}" is a superuser')
-        former = access.admissions.get(site, wanted)
         if not (key := wanted.key or former.key):
             raise _not_admitted(site, "its first admission needs KEY")
         for other in access.admissions.values():

@@ -5,6 +5,9 @@ from typing import Any, Final, NamedTuple
 NO_CLUSTER: Final = -1
 """The cluster ID of an admission in a backup or a start-up schema."""
 
+SAME_LOGINS: Final = ("",)
+"""The logins of a statement without the clause LOGINS."""
+
 
 class Admission(NamedTuple):
     """The result of ALTER CLUSTER ADMIT SITE. It is never deleted, so its node ID cannot become a trusted one.

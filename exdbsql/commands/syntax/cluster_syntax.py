@@ -3,7 +3,7 @@
 import re
 
 from exdbsql.schema.lexer.tokens import TokenKind
-from exdbsql.schema.model.admissions import Admission
+from exdbsql.schema.model.admissions import SAME_LOGINS, Admission
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.utility_reader import UtilityReader
 
@@ -71,12 +71,14 @@ def _read_admission(reader: UtilityReader) -> Admission:
         if (token := reader.token()) is None or token.kind is not TokenKind.STRING or not token.value:
             raise reader.error(expected="a public key in quotes")
         key = reader.take().value
-    logins: list[str] = []
+    logins = [*SAME_LOGINS]
     if reader.accept("logins"):
         reader.expect("(")
-        while not logins or reader.accept(","):
+        logins.clear()
+        while not reader.accept(")"):
+            if logins:
+                reader.expect(",")
             logins.append(reader.name("a role name"))
-        reader.expect(")")
     return Admission(node_id, key, role, tuple(dict.fromkeys(logins)), reader.accept("relay"))
 
 

@@ -3,8 +3,9 @@
 import pytest
 
 import exdbsql
-from exdbsql.cluster.transport.discover import ask_who_is_there
+from exdbsql.cluster.transport.discover import _connected, ask_who_is_there
 from exdbsql.daemon.certificates import new_key, public_key_of
+from waiting import DEADLINE_S
 
 from ..confined_chain import SECRET, confined_chain
 from ..real_nodes import nodes
@@ -28,7 +29,8 @@ def admission(chain, site):
 
 
 def test_an_admission_follows_its_roles_and_survives_a_restart(chain):
-    chain.run(0, "CREATE ROLE till LOGIN", "ALTER CLUSTER ADMIT SITE 1 AS site1 LOGINS (till) RELAY")
+    chain.run(0, "CREATE ROLE till LOGIN", "ALTER CLUSTER ADMIT SITE 1 AS site1 LOGINS (till)")
+    chain.run(0, "ALTER CLUSTER ADMIT SITE 1 AS site1 RELAY")
     chain.run(0, "ALTER ROLE site1 RENAME TO north", "ALTER ROLE till RENAME TO cash")
     chain.restart(0)
     chain.made.ready(0)
@@ -37,7 +39,10 @@ def test_an_admission_follows_its_roles_and_survives_a_restart(chain):
         with pytest.raises(exdbsql.Error) as caught:
             chain.run(0, f"DROP ROLE {role}")
         assert caught.value.detail == "admission of site 1"
-    chain.run(0, "ALTER CLUSTER REMOVE NODE 1", "DROP ROLE north, cash")
+        with pytest.raises(exdbsql.Error, match="cannot be a superuser"):
+            chain.run(0, f"ALTER ROLE {role} SUPERUSER")
+    chain.run(0, "ALTER CLUSTER ADMIT SITE 1 AS north LOGINS ()", "DROP ROLE cash")
+    chain.run(0, "ALTER CLUSTER REMOVE NODE 1", "DROP ROLE north")
 
 
 def test_wrong_admissions_are_refused(chain):
@@ -90,6 +95,9 @@ def test_a_removal_shuts_out_a_connected_site_for_good(chain):
     assert [member.node_id for member in chain.node(0).members()] == [0, 2]
     chain.restart(1)
     chain.await_refusal(1, "has been removed")
+    with _connected(chain.made.addresses[0], DEADLINE_S, chain.node(1).params.tcp.ssl_params) as sock:
+        sock.sendall(b"no frame, because the hub decodes nothing")
+        assert b"has been removed" in sock.recv(1000)
     with pytest.raises(exdbsql.Error, match="key was removed"):
         chain.admit(1)
 

@@ -167,6 +167,7 @@ def test_a_site_cannot_use_up_a_sequence(chain):
 def test_bad_frames_cost_a_site_only_its_connection(chain, caplog):
     for frame, lane, message in (
         ([frames.CONSENSUS, [0]], None, "fields"),
+        ([frames.EXCHANGE, [[]] * 300_000], 1, "values at once"),
         ([frames.APPLIED, "x"], None, "malformed"),
         ([frames.CONSENSUS, bytes(300_000)], 0, "limit of 262144"),
         ([frames.EXCHANGE, bytes(SITE_FRAME_LIMIT)], 1, f"limit of {SITE_FRAME_LIMIT}"),

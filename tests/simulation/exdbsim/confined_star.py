@@ -46,6 +46,8 @@ class ConfinedStar(Star):
         for voter in self.nodes:
             for _ in range(6 if self.faults and voter.rank and voter.up and self.rogue.up else 0):
                 message = self._invent(self.rng.choice(KINDS), "", voter.replica.core)
+                if isinstance(message, ReadRequest):  # The reply must not answer a real read of the rogue.
+                    message = message._replace(number=0)
                 self.counts["invented"] += 1
                 self.deliver(self.rogue.id, voter.id, from_wire(to_wire(message)))
 

@@ -81,7 +81,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "engine-disks": lambda seed, trace: World(seed, trace=trace, machine=EngineMachine, disks=True),
     "reads": lambda seed, trace: Reads(seed, trace=trace),
     "leases": lambda seed, trace: Leases(seed, trace=trace),
-    "confined": lambda seed, trace: ConfinedStar(seed, trace=trace),
+    "confinedstar": lambda seed, trace: ConfinedStar(seed, trace=trace),
     "star": lambda seed, trace: Star(seed, trace=trace),
     "wildclocks": lambda seed, trace: WildClocks(seed, trace=trace),
     "regrets": lambda seed, trace: Regrets(seed, trace=trace),
