@@ -26,14 +26,15 @@ def evicted_unheard(source: int, theirs: Knowledge, ours: Knowledge) -> DotSet:
     return DotSet(unheard)
 
 
-def doubtful_dots(source: int, theirs: Knowledge, node_id: int, ours: Knowledge) -> DotSet:
+def doubtful_dots(theirs: Knowledge, node_id: int, ours: Knowledge) -> DotSet:
     """Return the dots that must not count as received unless the source ships them (R10 k in docs/consensus.md).
 
     The source also vouches for the earlier versions of rows that it no longer has. That is safe while the later version
-    can still arrive. It may be lost if this node wrote it, or the source has written and evicted it.
+    can still arrive. If this node wrote it and lacks it, a restore has lost it. Other changes may only be late, and
+    doubting them would let old versions return in normal operation.
     """
     missing = theirs.offered - theirs.held - ours.received
-    lost = {origin: last for origin, last in missing.bound.items() if node_of(origin) in (source, node_id)}
+    lost = {origin: last for origin, last in missing.bound.items() if node_of(origin) == node_id}
     if not lost:
         return NO_DOTS
     # A node that has heard of a change has also heard of its earlier versions.

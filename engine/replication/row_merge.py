@@ -142,6 +142,8 @@ class RowMerge:
                 floor = {int(origin): int(counter) for origin, counter in changes[0][1] or ()}
                 if self._filter is None:
                     incoming.floor = merged(incoming.floor, floor)
+                    theirs = self._theirs.knowledge  # Without these dots, each shipment would be complete again.
+                    self._gain(theirs.passed_on(None, theirs.held & DotSet.up_to(floor)))
                 changes, self._present = changes[1:], self._pending.new_map()
             if self._counting is None and bytes in map(type, columns_of(changes).lineages):
                 raise ProtocolError(f"received counter totals for table {self._store.name}, which has no counters")
@@ -172,7 +174,7 @@ class RowMerge:
         self._check_overlap()
         theirs = self._theirs.knowledge
         if self._filter is None and theirs.is_partial:
-            doubtful = doubtful_dots(self._source, theirs, node_of(self._database.origin), self._target.knowledge())
+            doubtful = doubtful_dots(theirs, node_of(self._database.origin), self._target.knowledge())
             self._vouched = theirs.held - doubtful
         self._gain(theirs.passed_on(self._filter, self._vouched))
         if self._filter is None and self._theirs.knowledge.evicted:

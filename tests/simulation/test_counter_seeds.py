@@ -13,7 +13,7 @@ from exdbsql.engine.replication.counter_merge import CounterMerge
     "seeds",
     [
         [5],
-        pytest.param(range(12), marks=pytest.mark.slow),
+        pytest.param([*range(12), 63], marks=pytest.mark.slow),
         *(pytest.param(range(first, first + 50), marks=pytest.mark.soak) for first in range(12, 212, 50)),
     ],
 )

@@ -11,7 +11,7 @@ from exdbsql.schema.distribution.dot_set import NO_DOTS
 
 
 @pytest.mark.parametrize("is_broken", [False, True])
-@pytest.mark.parametrize("removal", ["filter", "eviction", "eviction of an own change"])
+@pytest.mark.parametrize("removal", ["filter", "eviction"])
 def test_the_remaining_version_is_shipped(tmp_path, monkeypatch, removal, is_broken):
     if is_broken:
         monkeypatch.setattr(row_merge, "doubtful_dots", lambda *_: NO_DOTS)
@@ -24,8 +24,7 @@ def test_the_remaining_version_is_shipped(tmp_path, monkeypatch, removal, is_bro
         world.upsert(holder, 0, 1, 1)
         world.pull(site, holder)
         world.pull(hub, site)
-        world.upsert(site if "own" in removal else hub, 0, 1, 2)
-        world.pull(hub, site)
+        world.upsert(hub, 0, 1, 2)
         world.pull(site, hub, "site = 1")
         if removal == "filter":
             world.upsert(hub, 0, 2, 3)

@@ -14,7 +14,7 @@ from exdbsim.runs import counts_of
     "seeds",
     [
         range(7),
-        pytest.param([*range(7, 50), 113, 149, 304, 557, 926], marks=pytest.mark.slow),
+        pytest.param([*range(7, 50), 113, 149, 304, 421, 557, 670, 926], marks=pytest.mark.slow),
         *(pytest.param(range(first, first + 100), marks=pytest.mark.soak) for first in (*range(50, 850, 100), 1000)),
     ],
 )
@@ -31,7 +31,7 @@ def test_partial_replicas_converge(seeds):
         ("updates drop the lineage", 2, "are lost"),
         ("updates begin a lineage", 1, "an update is reported"),
         ("received versions begin no branch", 0, "are lost"),
-        ("a branch does not know its base", 34, "an update is reported"),
+        ("a branch does not know its base", 152, "a current row conflicts"),
         ("merges are not recorded", 0, "merge unnoticed"),
         ("a filter counts for all rows", 1, "are lost"),
         ("evicted dots are passed on", 19, "differ"),

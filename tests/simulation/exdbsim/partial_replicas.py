@@ -5,6 +5,7 @@ Every write stores a new number, its *version*. A version is *live* until a user
 
 1. Some node has each live version, unless a restore took its last copy.
 2. After unfiltered exchanges between all nodes, they agree, except for evicted rows, and no further row travels.
+   A restore can bring back a replaced version. If a later one was evicted, no node may be left to replace it again.
 3. In a star, a site that has exchanged both ways has the hub's rows of its filter, except for those it has evicted.
 4. In a star whose rows have one writer at a time, nothing conflicts.
 5. No version is reported as a reinsert over a version from which it descends. In a star, this also holds for the rule
@@ -52,6 +53,7 @@ class PartialReplicas(Scenario):
         self.is_strict = seed % 11 > 7
         self.ancestors = defaultdict(set)  # by version
         self.winners = set()  # versions that a conflict has given a new dot
+        self.revived = set()  # replaced versions that a restore has brought back
         self.backups, self.migrated, self.migrations = {}, Counter(), 0
 
     @patch("exdbsql.cluster.threads.fibers.sleep", lambda seconds: None)  # nothing happens between retries
@@ -200,6 +202,7 @@ class PartialReplicas(Scenario):
         folder, self.migrated[node.id] = self.backups.pop(node.id)
         self.network.restart(node, folder)
         self.counts["restores"] += 1
+        self.revived |= set(self.rows(self.nodes[node.id]).values()) - self.live.keys()
         for version in self.lost():
             del self.live[version]
 
@@ -234,6 +237,8 @@ class PartialReplicas(Scenario):
         for node, other in permutations(self.nodes, 2):
             rows = self.rows(node)
             for key, version in self.rows(other).items():
+                if key not in rows and self.is_beyond_repair(other, key, version):
+                    continue
                 is_evicted = key not in rows and covers(dots_of(node).knowledge.evicted, dots_of(other).get(key))
                 is_evicted |= key not in rows and version in self.evicted[node.id, key]  # under another dot
                 self.require(is_evicted or rows.get(key) == version, f"nodes {node.id} and {other.id} differ in {key}")
@@ -272,6 +277,10 @@ class PartialReplicas(Scenario):
         change(site)
         self.pull(keeper, site)
         self.require(not self.lost(), f"versions {self.lost()} are lost")
+
+    def is_beyond_repair(self, holder, key, version):
+        evicted = [one for node in self.nodes for one in self.evicted[node.id, key]]
+        return version in self.revived and max(evicted, default=0) > version and bool(dots_of(holder).knowledge.gaps)
 
     def check_star(self):
         hub, *sites = self.nodes
