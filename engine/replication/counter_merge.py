@@ -5,9 +5,11 @@
 3. A delete that has seen no total of a row concerns another row with that key. The row stays.
 4. Otherwise different edits conflict (resolution.py). A row that beats a delete keeps its counters.
 5. A result that equals one version keeps that dot, unless a node that lacks the result could skip it.
+6. Each voter keeps other foreign totals of a confined site's change (`with_own_totals`), so the result needs a new dot.
+7. A confined site does not make a change of its own by combining what voters have delivered.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Final, NamedTuple
 
@@ -115,6 +117,28 @@ class CounterMerge:
         return winner
 
 
+def submitted(made: Merged, mine: Dot | None, site: int) -> Merged:
+    """Apply rule 6."""
+    if mine and Tally.of(mine) == made.tally:
+        return made._replace(dot=mine[:2])
+    return made if all(node_of(run[0]) == site for run in made.tally.totals) else made._replace(dot=SETTLED_HERE)
+
+
+def delivered(made: Merged, mine: Dot, dot: Dot, site: int) -> Merged:
+    """Apply rule 7."""
+    if made.dot != SETTLED_HERE or node_of(mine[0]) == site:
+        return made
+    sent = Tally.of(dot).totals
+    has_news = any(node_of(run[0]) == site and total != sent.get(run) for run, total in made.tally.totals.items())
+    return made if has_news else made._replace(dot=dot[:2])
+
+
+def by_author(version: Version) -> Version:
+    """Return a row under the dot of its edit. A later dot may be that of a voter which only merged it."""
+    counter, (origin, _) = (tally := Tally.of(version.dot)).edit
+    return Version(version.row, (origin, counter, tally.to_bytes())) if version.row and counter else version
+
+
 def _joined(ours: Tally, theirs: Tally) -> Tally:
     totals = dict(ours.totals)
     for run, total in theirs.totals.items():
@@ -127,13 +151,15 @@ def _counting_as(tally: Tally, kept: Tally) -> Tally:
     return tally._replace(totals={run: total.counting_as(kept.totals.get(run)) for run, total in tally.totals.items()})
 
 
-def with_own_totals(store: StoredTable, change: Change, own: Mapping[int, int], *, may_delete: bool) -> Change:
+def with_own_totals(
+    store: StoredTable, change: Change, is_own: Callable[[int], bool], latest: int, *, may_delete: bool
+) -> Change:
     """Return a confined sender's change, such that it alters no total of another origin. It needs the commit lock.
 
     Such totals are not an error, because the sender may have them from another voter. They also arrive from there.
 
     Args:
-        own: the sender's origins, each with the highest counter that it may have used.
+        is_own, latest: the sender's origins, and the highest counter that it may have used.
         may_delete: whether it may clear the totals that this node has, as a delete before an insert does.
 
     Raises:
@@ -147,7 +173,7 @@ def with_own_totals(store: StoredTable, change: Change, own: Mapping[int, int], 
     totals: dict[Run, Total] = {}
     for run, total in sent.totals.items():
         known = stored.totals.get(run)
-        if run[0] in own and max(total.version, total.cleared_at) <= own[run[0]]:
+        if is_own(run[0]) and max(total.version, total.cleared_at) <= latest:
             totals[run] = total._replace(overrides=min(total.overrides, (known.overrides if known else 0) + 1))
         elif known is not None:
             cleared = total if total[2:] <= known[2:] else known.deleted() if may_delete else known

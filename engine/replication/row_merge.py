@@ -43,7 +43,7 @@ from exdbsql.engine.mvcc.dots.version_vectors import (
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication import due_changes, shipments
 from exdbsql.engine.replication.causality import Causality
-from exdbsql.engine.replication.counter_merge import CounterMerge
+from exdbsql.engine.replication.counter_merge import CounterMerge, by_author, delivered, submitted
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
 from exdbsql.engine.replication.merge_target import MergeTarget
 from exdbsql.engine.replication.missed_changes import doubtful_dots, evicted_unheard
@@ -374,8 +374,8 @@ class RowMerge:
                 continue
             theirs = Version(row, dot)
             if mine and counting.are_unrelated(mine, dot):
-                own = Version(self._target.row_of(key), mine)
-                if (winner := self._protected(own, theirs)) is not None:
+                own = by_author(Version(self._target.row_of(key), mine))
+                if (winner := self._protected(own, by_author(theirs))) is not None:
                     incoming.settled += mine[:2] != SETTLED_HERE
                     taken.append((key, winner.row, counting.overruling(winner.dot, dot if winner is own else mine)))
                     continue
@@ -386,6 +386,10 @@ class RowMerge:
             else:
                 self._conflicts.add(self._store, key, self._source, mine[:2], dot, is_blind_write=False)
                 continue
+            if self._submission:
+                made = submitted(made, mine, self._source)
+            elif mine and is_site_filter(self._filter):
+                made = delivered(made, mine, dot, ours.node_id)
             was_settled = mine is not None and mine[:2] == SETTLED_HERE
             if (new := (*(SETTLED_HERE if was_settled else made.dot)[:2], made.tally.to_bytes())) != mine:
                 incoming.settled += made.dot == SETTLED_HERE and not was_settled

@@ -9,7 +9,7 @@
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from itertools import compress, groupby
 from operator import itemgetter, lt, not_
@@ -91,7 +91,7 @@ class Submission:
             changes = replace(changes, keys=checked_keys(self._store, changes.keys, changes.rows))
             self._check_dots(changes, self._claimed, pending)
             if self._store.definition.counters:
-                changes = columns_of(self._with_own_totals(changes, self.limited(self._claimed).bound))
+                changes = columns_of(self._with_own_totals(changes))
         return replace(piece, vector=self._claimed, changes=changes)
 
     def _accepted(self, claimed: Knowledge) -> Knowledge:
@@ -154,11 +154,11 @@ class Submission:
         self._pending.rejections.refuse(self._site.node_id, self._store, errors)
         return changes.only([key not in errors for key in changes.keys]) if errors else changes
 
-    def _with_own_totals(self, changes: Sequence[Change], own: Mapping[int, int]) -> list[Change]:
-        """A change from the future is refused, and keeps its totals for a retry."""
+    def _with_own_totals(self, changes: Sequence[Change]) -> list[Change]:
+        """A change from the future is refused, and keeps its own totals for a retry."""
         may_delete = self._rights.of(self._site, self._store, "DELETE").is_granted
         return [
-            one if one[3] > self._latest else with_own_totals(self._store, one, own, may_delete=may_delete)
+            with_own_totals(self._store, one, self._is_own, max(self._latest, one[3]), may_delete=may_delete)
             for one in changes
         ]
 

@@ -1,9 +1,11 @@
 """Counter columns. Node 0 is the hub."""
 
+from contextlib import closing
 from decimal import Decimal
 
 import msgpack
 import pytest
+from confined_network import ConfinedNetwork
 
 import exdbsql
 from exdbsql.engine.mvcc.dots.tallies import Tally, Total
@@ -178,7 +180,7 @@ def test_a_confined_sender_changes_only_its_own_totals(start, altered):
         foreign, own = tally.totals.items()
         tally = tally._replace(totals=altered(*foreign) | dict([own]), edit=(1, own[0]))
         change = 1, (1, "a", 1000), *change[2:4], tally.to_bytes()
-        return with_own_totals(hub.session.engine.tables["t"], change, {change[2]: 1}, may_delete=False)
+        return with_own_totals(hub.session.engine.tables["t"], change, change[2].__eq__, 1, may_delete=False)
 
     send(site, hub, alter=confined)
     assert run(hub, "SELECT n FROM t") == [(9,)]
@@ -186,15 +188,41 @@ def test_a_confined_sender_changes_only_its_own_totals(start, altered):
 
 def test_a_confined_sender_can_delete_and_has_totals_that_arrive_later(start):
     hub, site, voter = start()
-    store, own = hub.session.engine.tables["t"], {site.session.engine.origin: 9}
+    store, own = hub.session.engine.tables["t"], site.session.engine.origin
     run(voter, f"{SELL}, name = 'b'")
     send(voter, site)
     for script, *rows in ((SELL, ("a", 9), ("b", 8)), (AGAIN, ("a", 5), ("a", 5))):
         run(site, script)
-        send(site, hub, alter=lambda change: with_own_totals(store, change, own, may_delete=True))
+        send(site, hub, alter=lambda change: with_own_totals(store, change, own.__eq__, 9, may_delete=True))
         assert run(hub, "SELECT name, n FROM t") == rows[:1]
         send(voter, hub)
         assert run(hub, "SELECT name, n FROM t") == rows[1:]
+
+
+@pytest.mark.parametrize(("grant", "seller", "sources"), [("ALL", 1, [0]), ("SELECT", 10, [0, 10])])
+def test_a_confined_site_between_two_voters(grant, seller, sources):
+    with closing(ConfinedNetwork(TABLE.format("int", ""), f"GRANT {grant} ON t TO sites", voters=(0, 10))) as net:
+        net.run(0, "INSERT INTO t VALUES (1, 'a', 10)")
+        net.scatter(0, 1, 10)
+        net.run(0, "UPDATE t SET n = n + 5")
+        net.run(seller, SELL)
+        net.gather(1, *sources)
+        net.scatter(1, 0, 10)
+        net.gather(0, 10)
+        net.gather(10, 0)
+        assert [net.run(node, "SELECT n FROM t") for node in (0, 1, 10)] == [[(14,)]] * 3
+
+
+def test_a_retry_keeps_the_totals_of_all_origins_of_a_site():
+    with closing(ConfinedNetwork(TABLE.format("int", ", on_error = quarantine"), "GRANT SELECT ON t TO sites")) as net:
+        for node in (0, 1):
+            net.run(node, "INSERT INTO t VALUES (1, 'a', 10)" if node == 0 else SELL)
+            net.run(0, SELL)
+            net.gather(1, 0)
+        net.scatter(1, 0)
+        net.everywhere("GRANT ALL ON t TO sites")
+        net.hosts[0].do("resolve_quarantined", {"t": None}, None, keep=None)
+        assert net.run(0, "SELECT n FROM t") == [(7,)]
 
 
 @pytest.mark.slow

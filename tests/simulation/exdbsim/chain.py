@@ -112,6 +112,9 @@ class Chain(Scenario):
         net = self.net
         net.settle()
         self.trace.append("converging")
+        for voter, other in (VOTERS, VOTERS[::-1]):
+            net.hosts[voter].do("gather", ["stock"], [other])
+        self.require(net.run(0, "TABLE stock") == net.run(10, "TABLE stock"), "the counters of the voters differ")
         for _ in range(8):
             reports = [net.scatter(site, 0, keep=self.keep) for site in net.sites]
             reports.append(net.gather(0, 10, keep=self.keep))
