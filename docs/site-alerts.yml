@@ -1,4 +1,5 @@
 # Prometheus alerting rules for the nodes of a hub. Adjust the limits to the schedules and links of your sites.
+# A site without a scheduled SCATTER or GATHER is always overdue. Exclude it by the label `member`.
 groups:
   - name: exdbsql-sites
     rules:

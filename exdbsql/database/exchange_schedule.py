@@ -108,7 +108,8 @@ class ExchangeSchedule(NodeSchedule):
         return set() if self._database.is_joining else {one.node_id for one in self._node.active_nodes()}
 
     def _step(self) -> float:
-        if self._node.params.hub_only and monotonic() >= self._report_at:
+        is_first = self._name == min(self._database.statistics.exchanges)  # One schedule reports for all.
+        if is_first and self._node.params.hub_only and monotonic() >= self._report_at:
             self._report_at = monotonic() + REPORT_S
             report_to_hub(self._database.engine, self._node, chain(*self._database.statistics.exchanges.values()))
         return super()._step()

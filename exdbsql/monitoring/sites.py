@@ -15,12 +15,12 @@ if TYPE_CHECKING:
 
 
 def report_to_hub(engine: Engine, node: "ClusterNode", exchanges: Iterable[ExchangeStatus]) -> None:
-    """Tell each node about the schedules that name it, once one of them has run."""
-    held = _quarantined(engine).total()
+    """Tell each connected node about the schedules that name it, once one of them has run."""
+    held, connected = _quarantined(engine).total(), {one.node_id for one in node.active_nodes()}
     node.member_progress.own_reports = {
         peer: SiteReport(_last_success(own), _backlog(engine, node, peer), held, _error(own))
         for peer, own in _by_node(exchanges).items()
-        if any(one.successes or one.failures for one in own)
+        if peer in connected and any(one.successes or one.failures for one in own)
     }
 
 
@@ -36,7 +36,7 @@ def site_statuses(
     for member in cluster.members:
         if (site := member.node_id) in sites and not member.rank:
             report, own = reports.get(site), scheduled.get(site, [])
-            error = _error(own) or (report.error if report else "")
+            error = "; ".join(filter(None, (_error(own), report.error if report else "")))
             yield SiteStatus(
                 node_id=site,
                 is_connected=member.state == "active",

@@ -13,7 +13,7 @@ from exdbsim.runs import counts_of
 @pytest.mark.parametrize(
     "seeds",
     [
-        range(7),
+        [*range(7), 1000, 1002],
         pytest.param([*range(7, 50), 113, 149, 304, 421, 557, 670, 926], marks=pytest.mark.slow),
         *(pytest.param(range(first, first + 100), marks=pytest.mark.soak) for first in (*range(50, 850, 100), 1000)),
     ],
