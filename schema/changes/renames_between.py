@@ -1,8 +1,8 @@
 """Finds what was renamed between two committed dictionaries of a node.
 
 Tables, their columns and sequences have IDs, and other objects have OIDs. The columns of views and the fields of types
-have only positions. At a feature level where a rename changes the OID, a view or a type counts as renamed if exactly
-one new object has its definition.
+have only positions. In a dictionary without seeds a rename may change the OID, so a view or a type counts as renamed if
+exactly one new object has its definition.
 """
 
 from collections.abc import Container, Iterator, Sequence
