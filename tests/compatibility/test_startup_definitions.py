@@ -43,6 +43,11 @@ MIGRATIONS = """
     ALTER TABLE job ALTER tries TYPE bigint;
     ALTER TABLE run RENAME TO attempt;
     ALTER TYPE state RENAME VALUE 'new' TO 'open';
+    CREATE SCHEMA other;
+    CREATE TABLE other.stock (id int, amount int);
+    CREATE VIEW ids AS SELECT id FROM job;
+    CREATE FUNCTION total() RETURNS bigint RETURN (SELECT sum(amount) FROM ids JOIN other.stock USING (id));
+    ALTER VIEW ids RENAME TO stock;
 """
 
 INDIRECT = """

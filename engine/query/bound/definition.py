@@ -132,11 +132,12 @@ class BoundDefinition:
     def can_fix_columns(self, source: Source) -> bool:
         """Whether a subquery can replace a joined table. It would have no sample, key, row type, system column or schema."""
         item, log, table = source.item, self.log, source.table
+        if not isinstance(item, syntax.TableRef):
+            return False
         listed = {one.start for one in chain(self.columns, self.stars)}
         peers = {one for join in self.all(syntax.Join) if item in joined_items(join) for one in joined_items(join)}
         return not (
-            not isinstance(item, syntax.TableRef)
-            or item.sample
+            item.sample
             or (table and any(key.name in log.keys for key in table.unique_keys))
             or any(row.item is item and at not in listed for at, row in log.rows.items())
             or any(one.parts[-1] in SYSTEM_COLUMNS and one not in self.columns for one in self.all(syntax.ColumnRef))

@@ -116,9 +116,9 @@ def schemas_of(relation: Table | View) -> tuple[str, ...]:
 
 
 def _conflict(one: Source, other: Source) -> bool:
-    """Whether two relations have the same name. Tables of different schemas may, unless it is an alias."""
+    """Whether two relations have the same name. Tables and views of different schemas may, unless it is an alias."""
     return one.alias == other.alias and (
-        one.schemas == other.schemas or any(s.table is None or bare_name(s.table.name) != s.alias for s in (one, other))
+        one.schemas == other.schemas or any((*s.schemas, s.alias) != split_name(s.owner)[1:] for s in (one, other))
     )
 
 
