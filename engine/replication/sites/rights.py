@@ -4,7 +4,7 @@ import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from exdbsql.engine.mvcc.base.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -27,8 +27,10 @@ from exdbsql.schema.model.table import Table
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
 
-_ROW_ERRORS: Final = ("21", "22")
-"""The SQLSTATE classes of errors that one row can cause."""
+
+def is_row_error(error: Error) -> bool:
+    """Whether the values of a row can cause an error, unlike a conflict, a missing feature or a fault of this node."""
+    return not error.sqlstate.startswith(("0A", "40", "53", "57", "58", "XX"))
 
 
 class Right:
@@ -71,11 +73,11 @@ class Right:
         try:
             passing = set(with_known_errors("a policy", partial(self._filter.passing, view))(rows)) if rows else ()
         except Error as error:
-            if not error.sqlstate.startswith(_ROW_ERRORS):
+            if not is_row_error(error):
                 raise
             half = len(rows) // 2
             return self.allows(view, rows[:half]) + self.allows(view, rows[half:]) if half else [False]
-        return list(map(passing.__contains__, range(len(rows))))
+        return [True] * len(rows) if len(passing) == len(rows) else list(map(passing.__contains__, range(len(rows))))
 
     def refusal(self) -> Error:
         """The error for a row that is not allowed."""

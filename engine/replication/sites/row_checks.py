@@ -1,14 +1,13 @@
 """Tests what a trusted sender has already tested: the types of values, the keys, and the constraints on single rows."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from operator import is_
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.base.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.bounds import admits
-from exdbsql.engine.replication.sites.rights import row_of_key
+from exdbsql.engine.replication.sites.rights import is_row_error, row_of_key
 from exdbsql.engine.txn.constraints import partition_violation
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import DataError, Error, ProtocolError
@@ -50,21 +49,32 @@ def _are_stored(kind: SqlType, values: Sequence[Any]) -> bool:
     if is_nested:  # The conversion does not look into all of its parts.
         for value in filter(None, values):
             kind.format(value)
-    if all(map(is_, converted, values)) or is_identical(converted, tuple(values)):
+    if all(map(is_, converted, values)):
+        return True
+    if kind.is_numeric:  # This is faster than encoding them.
+        return [*map(repr, converted)] == [*map(repr, values)]
+    if is_identical(converted, tuple(values)):
         return True
     # The text of a tsquery loses redundant grouping when it is read again.
     return "tsquery" in (one.name for one in kind.scalar_types) and [*map(type, converted)] == [*map(type, values)]
 
 
-def row_test(store: StoredTable, view: Transaction) -> Callable[[Row], None]:
-    """Return a function that raises the error of an INSERT for NOT NULL, CHECK, generated columns and partition bounds."""
-    accepted = view.row_rules(store).accepted
+def violations(
+    store: StoredTable, view: Transaction, keys: Sequence[Key], rows: Sequence[Row | None]
+) -> dict[Key, Error]:
+    """Return the errors of an INSERT for NOT NULL, CHECK, generated columns and partition bounds."""
+    accepted, errors = view.row_rules(store).accepted, dict[Key, Error]()
     is_in_bounds = admits(view.dictionary, store.name) if store.definition.partition_of else None
-
-    def test(row: Row) -> None:
-        if (made := accepted(row, view)) is not row and not is_identical(made, row):
-            raise DataError(f'a generated column of table "{store.name}" has a wrong value')
-        if is_in_bounds is not None and not is_in_bounds(row):
-            partition_violation(store.name)
-
-    return with_known_errors("a constraint", test)
+    for key, row in zip(keys, rows, strict=True):
+        try:
+            if row is None:
+                continue
+            if (made := accepted(row, view)) is not row and not is_identical(made, row):
+                raise DataError(f'a generated column of table "{store.name}" has a wrong value')
+            if is_in_bounds is not None and not is_in_bounds(row):
+                partition_violation(store.name)
+        except Error as error:
+            if not is_row_error(error):
+                raise
+            errors[key] = error.with_traceback(None)
+    return errors

@@ -8,12 +8,11 @@
 4. WITH CHECK sees the incoming rows of other tables, such as a new parent. It then runs after the merge.
 """
 
-from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from itertools import compress, groupby
 from operator import itemgetter, lt, not_
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
@@ -22,14 +21,14 @@ from exdbsql.engine.replication.counter_merge import with_own_totals
 from exdbsql.engine.replication.merge_target import MergeTarget
 from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange
 from exdbsql.engine.replication.sites.rights import Right, SiteRights, row_of_key
-from exdbsql.engine.replication.sites.row_checks import checked_keys, row_test
+from exdbsql.engine.replication.sites.row_checks import checked_keys, violations
 from exdbsql.engine.txn.constraints import pending_conflict
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.hybrid_clock import latest_plausible
 from exdbsql.schema.distribution.knowledge import Knowledge, is_site_filter, site_filter
 from exdbsql.schema.distribution.shipment import Change, ChangeColumns, ScratchMap, TableShipment, columns_of
-from exdbsql.schema.errors import DataError, Error, IntegrityError, NotSupportedError, OperationalError, ProtocolError
+from exdbsql.schema.errors import DataError, Error, NotSupportedError, OperationalError, ProtocolError
 from exdbsql.schema.model.admissions import Admission
 from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.sqlstate import DATETIME_FIELD_OVERFLOW, PROGRAM_LIMIT_EXCEEDED
@@ -110,8 +109,10 @@ class Submission:
     def _check_dots(self, changes: ChangeColumns, claimed: Knowledge, pending: Sequence[Incoming]) -> None:
         """A sender ships each origin's dots in ascending order, so a repeated one is found without a set of all."""
         mine = self._pending.incoming[self._store]
-        for origin, run in groupby(zip(changes.origins, changes.counters, changes.keys, strict=True), itemgetter(0)):
-            _, counters, keys = zip(*run, strict=True)
+        end = 0
+        for origin, run in groupby(changes.origins):
+            part = slice(end, end := end + len(list(run)))
+            counters, keys = changes.counters[part], changes.keys[part]
             edges = (self._last.get(origin, 0), *counters, claimed.bound.get(origin, 0) + 1)
             self._last[origin] = counters[-1]
             if not all(map(lt, edges, edges[1:])) or self._names_other_rows(origin, counters, keys):
@@ -133,24 +134,28 @@ class Submission:
         """Apply rule 3. Return the changes that pass, and refuse the others."""
         changes = columns_of(some)
         judges_tombstones = None in changes.rows and self._judges_tombstones()
-        tests: dict[tuple[str, bool], dict[Key, Row]] = defaultdict(dict)
+        tests = {
+            kind: dict[Key, Row]()
+            for kind in (("INSERT", True), ("UPDATE", False), ("UPDATE", True), ("DELETE", False))
+        }
+        inserted, replaced, updated, deleted = tests.values()
         errors = {key: _from_the_future() for key in compress(changes.keys, map(self._latest.__lt__, changes.counters))}
         for key, row, dot in zip(changes.keys, changes.rows, target.dots_of(changes.keys), strict=True):
             old = dot and target.row_of(key)
-            if old is not None:
-                tests["DELETE" if row is None else "UPDATE", False][key] = old
-            if row is not None:
-                tests["INSERT" if old is None else "UPDATE", True][key] = row
-            elif old is None and judges_tombstones:
-                tests["DELETE", False][key] = row_of_key(self._store.definition, key)
+            if old is None and row is not None:
+                inserted[key] = row
+            elif old is not None and row is not None:
+                replaced[key], updated[key] = old, row
+            elif old is not None or judges_tombstones:
+                deleted[key] = old or row_of_key(self._store.definition, key)
         with self._rights.view(self._site) as view:
-            for (command, is_new), rows in tests.items():
+            for (command, is_new), rows in filter(itemgetter(1), tests.items()):
                 right = self._rights.of(self._site, self._store, command, is_new=is_new)
                 if is_new and any(store.distributed for store in right.inputs):
                     self._postpone(right, rows)
                 else:
                     errors = _refused(right, view, rows) | errors
-            errors = _violations(self._store, view, zip(changes.keys, changes.rows, strict=True)) | errors
+            errors = violations(self._store, view, changes.keys, changes.rows) | errors
         self._pending.rejections.refuse(self._site.node_id, self._store, errors)
         return changes.only([key not in errors for key in changes.keys]) if errors else changes
 
@@ -206,17 +211,6 @@ class Submission:
 
 def _refused(right: Right, view: Transaction, rows: dict[Key, Row]) -> dict[Key, Error]:
     return {key: right.refusal() for key in compress(rows, map(not_, right.allows(view, list(rows.values()))))}
-
-
-def _violations(store: StoredTable, view: Transaction, items: Iterable[tuple[Key, Any]]) -> dict[Key, Error]:
-    test, errors = row_test(store, view), dict[Key, Error]()
-    for key, row in items:
-        try:
-            if row is not None:
-                test(row)
-        except (DataError, IntegrityError) as error:
-            errors[key] = error.with_traceback(None)
-    return errors
 
 
 def _from_the_future() -> Error:

@@ -469,3 +469,10 @@ def test_a_site_regains_the_version_that_a_lagging_voter_has_replaced(chain):
     net.gather(1, 0)
     net.gather(1, 10)
     assert net.run(1, "SELECT n FROM t") == [(9,)]
+
+
+def test_any_error_of_one_row_holds_back_only_that_row(chain):
+    net = chain(QUARANTINE, policy="pg_has_role(shop, 'member')")
+    net.run(1, "INSERT INTO t VALUES ('c', 'nobody'), ('d', 'site1')")
+    assert net.scatter(1, 0).quarantined == {("t", 0): 1}
+    assert "d" in ids(net, 0)
