@@ -98,7 +98,8 @@ class Chain(DeployedCluster):
 def open_shops(chain: Chain) -> None:
     for shop, password in chain.passwords.items():
         chain.run(HUB, f"ALTER ROLE site_{shop} PASSWORD '{password}'")
-    chain.run(HUB, (FILES / "schema.sql").read_text(encoding="utf-8"))
+    for statement in (FILES / "schema.sql").read_text(encoding="utf-8").strip().split(";\n"):
+        chain.run(HUB, statement)
     chain.settle()
     chain.sell(NORTH, "ann@example.net")
     chain.sell(EAST, "bob@example.net")
@@ -136,11 +137,14 @@ def correct_the_customer(chain: Chain) -> None:
 
 
 def remove_a_shop(chain: Chain) -> None:
+    def is_refused() -> bool:
+        with chain.connect(EAST) as east:
+            return any("has been removed" in str(value) for _, value in east.execute("SHOW CLUSTER").fetchall())
+
     chain.run(HUB, f"ALTER CLUSTER REMOVE NODE {EAST}")
     chain.kill(EAST)
-    earlier = chain.log(EAST, 100_000).count("removed")
     chain.start(EAST)
-    chain.wait_for(HUB, lambda: chain.log(EAST, 100_000).count("removed") > earlier)
+    chain.wait_for(EAST, is_refused)
     chain.sell(SOUTH, "anne@example.net")
     print("East was removed, and is refused when it returns.", chain.settle(SHOPS[:2]))
 

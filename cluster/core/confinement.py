@@ -23,3 +23,7 @@ class Confinement:
     def is_confidential(self, data: bytes) -> bool:
         """Whether a site must get a snapshot in place of the COMMAND entry with this data."""
         return False
+
+    def has_confidential_state(self) -> bool:
+        """Whether a site must wait for its snapshot, because the state has a part of such a command."""
+        return False

@@ -566,7 +566,8 @@ class Leader:
         """Start snapshots for followers that may need one, before the state machine becomes unavailable."""
         c = self.core
         for node_id, p in self.progress.items():
-            if node_id in c.present and p.match < c.log.base_index and p.transfer is None and c.repair.may_send:
+            needs_one = node_id in c.present and p.match < c.log.base_index and p.transfer is None
+            if needs_one and c.repair.may_send and c.sites.may_start(node_id):
                 p.next = p.match + 1
                 self.begin_snapshot(p)
 

@@ -87,6 +87,8 @@ class Sites:
         if node_id not in self.confined:
             return True
         c = self.core
+        if c.config.confinement.has_confidential_state():
+            return False
         budget = self._starts.setdefault(
             node_id, Budget(START_BURST - 1, 1 / (START_BEATS * c.config.site_heartbeat_ms))
         )

@@ -31,7 +31,5 @@ GRANT SELECT ON price TO sites;
 def admit_script(node_id: int, key: str, *, has_role: bool = False) -> str:
     """The statements that admit the site with this private key. Its role is also its login."""
     role = f"site_{node_id}"
-    first = "-- LOGINS must list all logins of the site." if has_role else f"CREATE ROLE {role} LOGIN IN ROLE sites;"
-    return (
-        f"{first}\nALTER CLUSTER ADMIT SITE {node_id} AS {role}\n    KEY '{public_key_of(key)}'\n    LOGINS ({role});\n"
-    )
+    admit = f"ALTER CLUSTER ADMIT SITE {node_id} AS {role}\n    KEY '{public_key_of(key)}'"
+    return f"{admit};\n" if has_role else f"CREATE ROLE {role} LOGIN IN ROLE sites;\n{admit}\n    LOGINS ({role});\n"

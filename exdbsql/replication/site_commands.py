@@ -1,6 +1,6 @@
 """The commands of the log at the gate (R21): a confined site proposes only ranges, and sees no notifications."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
 import msgpack
@@ -11,6 +11,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.replication.node_local_writes import OWN_PART, command_in
 from exdbsql.replication.ranges.grants import RANGES, RangeRequest, read_request, upcoming_of
 from exdbsql.replication.ranges.sizes import RangedSequences
+from exdbsql.replication.stages import Stage
 from exdbsql.replication.state_machine import has_verifier, without_notifications
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.admissions import Admission
@@ -22,7 +23,8 @@ _MAX_INTERVALS: Final = 8
 class SiteCommands(Confinement):
     """The rules of one database."""
 
-    def __init__(self, engine: Engine) -> None:
+    def __init__(self, engine: Engine, stages: Callable[[], Iterable[Stage]] = tuple) -> None:
+        self._stages = stages
         self._engine, self._ranged = engine, RangedSequences()
 
     def admissions(self) -> Mapping[int, Admission]:
@@ -53,6 +55,10 @@ class SiteCommands(Confinement):
     def is_confidential(self, data: bytes) -> bool:
         """A plain password verifier cannot be redacted, because later DDL compares the digest of its role."""
         return has_verifier(split_epoch(data)[1])
+
+    def has_confidential_state(self) -> bool:
+        """A snapshot has the parts of unfinished large commits."""
+        return any(stage.may_have_verifier for stage in self._stages())
 
     def redact(self, command: bytes) -> bytes:
         """Remove the notifications, whose payloads can hold the rows of other sites."""

@@ -15,6 +15,7 @@ from typing import Final
 
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.key_space import KeySpace
+from exdbsql.schema.credentials.passwords import contains_verifier
 from exdbsql.schema.errors import ConflictError, ProtocolError
 from exdbsql.schema.types.codec import pack, unpack
 
@@ -35,6 +36,17 @@ def staging_command(*fields: object) -> bytes:
     return STAGING + pack(fields)
 
 
+def part_has_verifier(part: bytes) -> bool:
+    """Whether a part may have a role's plain verifier. Batches of rows do not count."""
+    if not contains_verifier(part):
+        return False
+    try:
+        batches = unpack(part)
+    except ProtocolError:
+        return True
+    return not (isinstance(batches, list) and all(isinstance(batch, bytes) for batch in batches))
+
+
 class Stage:
     """The parts of one commit. A part never changes.
 
@@ -42,14 +54,17 @@ class Stage:
         node_id: the origin.
         space: where the parts are, or None if they are in memory.
         parts: by number, a part or None for one in `space`.
+        may_have_verifier: whether a part must not reach a confined site.
     """
 
     def __init__(self, node_id: int, space: KeySpace | None) -> None:
         self.node_id, self.space = node_id, space
         self.parts: dict[int, bytes | None] = {}
+        self.may_have_verifier = False
 
     def add(self, number: int, data: bytes) -> None:
         """Store a part."""
+        self.may_have_verifier |= part_has_verifier(data)
         if self.space is not None:
             self.space.write([(number.to_bytes(_NUMBER_BYTES), data)])
         self.parts[number] = data if self.space is None else None
@@ -98,7 +113,7 @@ class Stages:
                 self.add(node_id, stage_id, number, data)
             case [str(kind), bytes(stage_id), int(node_id), int(space), list(numbers)] if kind == _SAVED and is_local:
                 stage = self.by_id[stage_id] = Stage(node_id, self._engine.disk.space(space))
-                stage.parts = dict.fromkeys(numbers)
+                stage.parts, stage.may_have_verifier = dict.fromkeys(numbers), True
             case _:
                 raise ProtocolError("the chunks of a snapshot arrived out of order")
 

@@ -57,7 +57,16 @@ from exdbsql.replication.node_local_writes import OWN_PART, LocalWriteTokens, co
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.ranges.grants import SEQUENCE_RANGES
 from exdbsql.replication.staged_rows import IncomingRows, OutgoingRows, add_staged_rows
-from exdbsql.replication.stages import DISCARD, JOIN, PART, STAGING, Stage, Stages, discarded_conflict
+from exdbsql.replication.stages import (
+    DISCARD,
+    JOIN,
+    PART,
+    STAGING,
+    Stage,
+    Stages,
+    discarded_conflict,
+    part_has_verifier,
+)
 from exdbsql.schema.credentials.passwords import contains_verifier
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.dictionary import new_dictionary
@@ -513,8 +522,7 @@ def has_verifier(command: bytes) -> bool:
     with suppress(ProtocolError):
         match codec.unpack(command.removeprefix(STAGING)):
             case [str(kind), _, int(), bytes(part)] if kind == PART:
-                batches = codec.unpack(part)
-                return not (isinstance(batches, list) and all(isinstance(batch, bytes) for batch in batches))
+                return part_has_verifier(part)
             case [str(kind), *_, bytes(inner)] if kind == _NOTIFY:
                 return has_verifier(inner)
             case [str(kind), _, bytes(ddl), *_] if kind in (_RESOLVED, _STAGED):

@@ -130,6 +130,8 @@ def _init_deployment(
     if sites:
         click.echo(f"Add a site:    exdbsql init {shlex.quote(str(folder))} --add-site NAME")
         click.echo(_CONFINED if is_confined else _TRUSTED)
+    if is_confined and is_local:
+        click.echo('On one machine, however, no node asks for a password until you set auth = "password" in node.toml.')
     click.echo(f"The password is in {folder / 'admin.password'}. Keep {folder} private: exdbsql certs needs it.")
 
 

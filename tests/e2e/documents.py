@@ -69,7 +69,8 @@ class Session:
                     if not is_node:
                         return
                     rows = connection.cursor().execute("SHOW CLUSTER").fetchall()
-                if dict(rows)["can write to replicated tables"] == "yes":
+                can_write = dict(rows)["can write to replicated tables"]
+                if can_write == "yes" or ("confined" in can_write and ("state", "ready") in rows):
                     return
             except exdbsql.Error as error:
                 assert time.monotonic() < deadline, f"{target}: {error}"

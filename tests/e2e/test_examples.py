@@ -37,15 +37,19 @@ def test_three_processes_of_the_embedded_cluster(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(600)
 def test_the_hub_and_its_sites() -> None:
     done = subprocess.run(
         [sys.executable, ROOT / "examples" / "hub_and_sites.py"], capture_output=True, text=True, check=False
     )
-    assert (done.returncode, done.stderr) == (0, "")
+    assert (done.returncode, done.stderr) == (0, ""), done.stdout + done.stderr
     assert done.stdout.splitlines() == [
-        "Prices: north has [(1, 250)] and south has [(2, 270)]",
-        "The hub is down. After a crash, north has 1000 readings.",
-        "The hub is back and has 1000 readings. North has evicted them.",
+        "The shops are open. The hub has 2 sales, 0 more in quarantine, and 9998 in stock.",
+        "South registered north's customer during an outage. The hub has 5 sales, 1 more in quarantine, and 9994 in stock.",
+        "North asked for all rows, and has those of site_3",
+        "North cannot change a price: 42501",
+        "South corrected the address. The hub has 6 sales, 0 more in quarantine, and 9994 in stock.",
+        "East was removed, and is refused when it returns. The hub has 7 sales, 0 more in quarantine, and 9993 in stock.",
     ]
 
 

@@ -10,10 +10,11 @@ from exdbsim.runs import first_failure, run_seed
 from exdbsql.cluster.core.confinement import Confinement
 from exdbsql.cluster.core.entries import COMMAND, Append
 from exdbsql.cluster.core.leader import Leader
+from exdbsql.cluster.replica.gate import Gate
 
 
 def is_confidential(command):
-    return crc32(command) % 10 == 0
+    return crc32(command) % 3 == 0
 
 
 @pytest.fixture(autouse=True)
@@ -38,4 +39,5 @@ def test_seeds(seeds):
 
 def test_a_leader_that_sends_everything_is_detected(monkeypatch):
     monkeypatch.setattr(Leader, "_withholds", lambda *_: False)
-    assert first_failure(range(4), lambda replica: None, kind=Withholding, disks=True, says="confidential")
+    monkeypatch.setattr(Gate, "_may_see", lambda *_: True)
+    assert first_failure(range(8), lambda replica: None, kind=Withholding, disks=True, says="confidential")

@@ -97,6 +97,8 @@ def _verifier(source: CatalogSource, role: Role, keyring: Keyring) -> str | None
     """
     if role.verifier is None or not source.access.is_superuser(source.role):
         return None
+    if source.access.site_of_login(role.name) != keyring.site:  # Restored without its admission, it would open the hub.
+        return None
     found = parse_verifier(keyring.open(role.verifier) or "")
     if found is None and keyring.site is None:  # a dump must not lose a password silently
         raise sealed_elsewhere(role.name)

@@ -5,11 +5,14 @@ import pytest
 import exdbsql
 from exdbsql.daemon.certificates import new_key, public_key_of
 from exdbsql.engine.ddl import resolution
-from exdbsql.replication.stages import PART, staging_command
+from exdbsql.replication.site_commands import SiteCommands
+from exdbsql.replication.stage_sender import StageSender
+from exdbsql.replication.stages import DISCARD, PART, staging_command
 from exdbsql.replication.state_machine import has_verifier
 from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.credentials.passwords import make_verifier
 from exdbsql.schema.types.codec import pack
+from waiting import eventually
 
 from ..confined_chain import SECRET, ConfinedChain, confined_chain
 from ..real_nodes import SCHEMA, nodes
@@ -93,6 +96,7 @@ def test_a_password_stays_with_its_site(tmp_path):
         chain.admit(1, "LOGINS (till)")
         chain.run(0, "ALTER ROLE till RENAME TO clerk")
         assert (opened(chain, "clerk", "till"), chain.run(2, READABLE)) == ([1], [])
+        assert chain.run(0, READABLE) == [("boss",)]
         chain.stop(1)
         chain.issue(1, site=1)
         chain.admit(1, "LOGINS (clerk)")
@@ -144,3 +148,16 @@ def test_the_fallback_secret_recovers_passwords(tmp_path):
         chain.run(0, "ALTER ROLE exdb PASSWORD 'new'")
         restart()
         assert opened(chain, "boss") == [0]
+
+
+@pytest.mark.slow
+def test_a_snapshot_waits_for_a_large_commit_with_a_plain_verifier(tmp_path, monkeypatch):
+    answers, ask = [], SiteCommands.has_confidential_state
+    monkeypatch.setattr(SiteCommands, "has_confidential_state", lambda self: answers.append(ask(self)) or answers[-1])
+    monkeypatch.setattr(StageSender, "discard_abandoned", lambda self: None)
+    with confined_chain(tmp_path) as chain:
+        chain.node(0).send_ahead(staging_command(PART, b"stage", 0, BOSS.encode()))
+        eventually(lambda: sum(answers) > 1, "the leader defers the snapshot")
+        chain.node(0).send_ahead(staging_command(DISCARD, b"stage"))
+        chain.everywhere("CREATE ROLE later")
+    assert not stores_a_verifier(chain, 1)
