@@ -538,7 +538,7 @@ class Leader:
         for index, entry in enumerate(entries, p.next):
             if entry.kind == COMMAND and c.config.confinement.is_confidential(entry.data):
                 p.probe()
-                if index <= c.applied and c.repair.may_send and c.sites.may_start(to):
+                if index <= c.applied and c.repair.may_send and not c.membership.leaving and c.sites.may_start(to):
                     self.begin_snapshot(p)
                 return True
         return False

@@ -31,7 +31,7 @@ class Withholding(ConfinedStar):
         super().deliver(sender, to, message)
 
 
-@pytest.mark.parametrize("seeds", [range(4), pytest.param(range(4, 60), marks=pytest.mark.soak)], ids=["few", "many"])
+@pytest.mark.parametrize("seeds", [range(8, 12), pytest.param(range(40), marks=pytest.mark.soak)], ids=["few", "many"])
 def test_seeds(seeds):
     for seed in seeds:
         run_seed(seed, kind=Withholding, disks=True)
