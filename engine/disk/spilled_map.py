@@ -1,4 +1,4 @@
-"""A temporary map on disk, for work that would otherwise keep a dict entry per row."""
+"""A temporary map in a key space, for work that would otherwise keep a dict entry per row."""
 
 from collections.abc import Iterable, Iterator
 from typing import Any

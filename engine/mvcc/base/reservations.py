@@ -18,7 +18,7 @@ from exdbsql.engine.mvcc.base.versions import Key
 
 
 class SpilledReservations:
-    """One holder's reservations on disk. `relied` maps each key to itself."""
+    """One holder's reservations in key spaces. `relied` maps each key to itself."""
 
     def __init__(self, spaces: Spaces) -> None:
         self.spaces = spaces
@@ -92,7 +92,7 @@ class Reservations:
         return any(other is not holder for other in self.holders())
 
     def spill(self, holder: object, keys: Collection[Key] | None, spaces: Spaces) -> None:
-        """Keep a holder's further values and referenced rows on disk. If given, `keys` has all its keys from now on."""
+        """Keep a holder's further values and referenced rows in key spaces. If given, `keys` has all its keys."""
         if holder not in self.spilled:
             self.spilled[holder] = SpilledReservations(spaces)
         if keys is not None:

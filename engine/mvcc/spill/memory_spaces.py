@@ -14,7 +14,7 @@ from exdbsql.engine.mvcc.base.sorted_set import SortedBlocks
 
 
 class MemorySpace(KeySpace):
-    """It has no `disk`, and no reads beside a write. A copy shares the contents until either is written."""
+    """It has no `disk`, and must not be read during a write. A copy shares the contents until either changes."""
 
     def __init__(self, number: int) -> None:
         self.number, self._frozen = number, None

@@ -37,7 +37,11 @@ def spill_for_commit(transaction: "Transaction") -> None:
         if not overlay.is_spilled:
             cost = (rows := len(writes := overlay.writes)) * store.row_cost
             if not store.is_on_disk:
-                if rows > MOST_UNSTAGED + _SAMPLED_ROWS and not database.in_cluster and _keeps_entries(store, writes):
+                if (
+                    rows > max(MOST_UNSTAGED, _SAMPLED_ROWS)
+                    and not database.in_cluster
+                    and _keeps_entries(store, writes)
+                ):
                     cost = rows
                 cost //= _IN_MEMORY_PER_DISK
                 if database.in_cluster or database.redo is not None:
@@ -61,7 +65,10 @@ def _keeps_entries(store: StoredTable, writes: Writes) -> bool:
 
 
 def _may_stage(transaction: "Transaction", store: StoredTable, rows: int) -> bool:
-    """Below feature level 4, certification lists no staged keys, which aborts more of the other commits."""
+    """Staging in memory needs room, and gains nothing without other writers.
+
+    Below feature level 4, certification lists no staged keys, which aborts more of the other commits.
+    """
     database = transaction._database
     needed = database.memory_used + _STAGED_COPIES * max(transaction.bytes_bound, rows * ROW_BYTES)
     fits = database.allowed_growth is None and (database.memory_limit is None or needed <= database.memory_limit)
