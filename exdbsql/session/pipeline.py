@@ -322,8 +322,9 @@ class Pipeline:
         """Run work that plans the statement again and has no effect. If DDL disturbs it, the statement starts over."""
         try:
             return work(*arguments)
-        except ConflictError:
-            if planned.dictionary is definitions_in_force(self._plans.catalog).dictionary:
+        except ConflictError as conflict:
+            is_from_execution = isinstance(conflict.__cause__, Error | None)  # See `planning_again`.
+            if is_from_execution or planned.dictionary is definitions_in_force(self._plans.catalog).dictionary:
                 raise
             raise DefinitionsChanged from None
 
