@@ -161,7 +161,9 @@ def _halves(frame: Frame) -> list[Frame]:
     (piece,) = reader.shipments()
     if not (half := len(piece.changes) // 2):
         message = f"a confined site cannot send a row of more than {MAX_PIECE_BYTES >> 20} MB in table {piece.table}"
-        raise OperationalError(message, sqlstate=PROGRAM_LIMIT_EXCEEDED)
+        raise OperationalError(
+            message, sqlstate=PROGRAM_LIMIT_EXCEEDED, detail=f"Its key is {piece.changes[0][0]!s:.200}."
+        )
     parts = (piece.changes[:half], True), (piece.changes[half:], frame[6])
     return [
         frames.shipment_frame(frame[2], replace(piece, changes=list(some), more=more), frame[1])[0]

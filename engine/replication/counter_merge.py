@@ -5,7 +5,7 @@
 3. A delete that has seen no total of a row concerns another row with that key. The row stays.
 4. Otherwise different edits conflict (resolution.py). A row that beats a delete keeps its counters.
 5. A result that equals one version keeps that dot, unless a node that lacks the result could skip it.
-6. Each voter keeps other foreign totals of a confined site's change (`with_own_totals`), so the result needs a new dot.
+6. Voters keep different foreign totals of a confined site's change (`with_own_totals`), so the result needs a new dot.
 7. A confined site does not make a change of its own by combining what voters have delivered.
 """
 
@@ -21,6 +21,7 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.replication.resolution import Resolver, Version
+from exdbsql.engine.txn.constraints import key_text, pending_conflict
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.shipment import Change
 from exdbsql.schema.errors import DataError, OperationalError
@@ -184,6 +185,10 @@ def with_own_totals(
         raise OperationalError(message, sqlstate=PROGRAM_LIMIT_EXCEEDED)
     tally = Tally(totals, sent.edit, min(sent.rulings, stored.rulings + 1))
     if not tally.has_seen_edit(tally):  # The edit is another node's too.
+        if (
+            row and stored.totals and store.newest(key) is None
+        ):  # This node has yet to get the new row of a deleted key.
+            raise pending_conflict(store, key_text(store, key))
         row = store.newest(key) if stored.totals else row
         tally = Tally(totals, stored.edit if tally.has_seen_edit(stored) else (0, NO_RUN))
     if row and len(row) == len(store.definition.columns):  # Row policies must see the values that count.

@@ -5,11 +5,11 @@ row, it must hear of the newer one again. A new dot would achieve that, but it w
 The node therefore marks the old dot as *due*, until a shipment has *repeated* it.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from exdbsql.engine.replication.prepared_exchange import Incoming
-from exdbsql.schema.distribution.dot_set import DotSet
-from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot, DotSet
+from exdbsql.schema.distribution.knowledge import MAX_RANGES, WITHDRAWN, Knowledge
 
 
 def note_repeated(incoming: Incoming, row_filter: str | None, shipped: Knowledge) -> None:
@@ -33,3 +33,19 @@ def request_newer(
             incoming.gained |= Knowledge(due={text: due})
             for other in others:
                 other.repeated.pop(text, None)
+
+
+def note_withdrawn(incoming: Incoming, own: Knowledge, removed: Sequence[Dot]) -> None:
+    """Mark the received dots that a policy hides. Too many ranges would be widened, and bring back evicted rows."""
+    if due := DotSet.of(removed) & own.received:
+        united = due | own.due.get(WITHDRAWN, NO_DOTS) | incoming.gained.due.get(WITHDRAWN, NO_DOTS)
+        if united == united.widened(MAX_RANGES):
+            incoming.gained |= Knowledge(due={WITHDRAWN: due})
+
+
+def note_returned(incoming: Incoming, own: Knowledge, delivered: Iterable[Dot]) -> None:
+    """Remove the marks of `note_withdrawn` from the rows that the hub shows again."""
+    if due := own.due.get(WITHDRAWN):
+        incoming.repeated[WITHDRAWN] = incoming.repeated.get(WITHDRAWN, NO_DOTS) | DotSet.of(
+            filter(due.__contains__, delivered)
+        )

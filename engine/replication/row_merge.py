@@ -57,7 +57,7 @@ from exdbsql.engine.replication.spilled_changes import Piece
 from exdbsql.engine.txn import constraints
 from exdbsql.schema.distribution.dot_set import Dot, DotSet
 from exdbsql.schema.distribution.hybrid_clock import is_timestamp
-from exdbsql.schema.distribution.knowledge import NO_KNOWLEDGE, Knowledge, is_site_filter, merged
+from exdbsql.schema.distribution.knowledge import NO_KNOWLEDGE, WITHDRAWN, Knowledge, is_site_filter, merged
 from exdbsql.schema.distribution.shipment import (
     EXCLUDED,
     Change,
@@ -189,7 +189,7 @@ class RowMerge:
         """Whether this node has had a version that it lacks. For a confined site, a policy may only have hidden it."""
         if is_site_filter(self._filter) and not (dot in ours.knowledge.received or covers(ours.knowledge.evicted, dot)):
             return False
-        return ours.has_seen(dot, row)
+        return dot not in ours.knowledge.due.get(WITHDRAWN, ()) and ours.has_seen(dot, row)
 
     def _check_overlap(self) -> None:
         """A filter reserves no key for an excluded row, so no other exchange may bring an earlier version meanwhile."""
@@ -221,7 +221,7 @@ class RowMerge:
         """
         remaining = [change for change in changes if type(change[1]) is tuple]
         rowless = [change for change in changes if type(change[1]) is not tuple]
-        ours, left, contested = self._ours(), {}, []
+        ours, left, contested, withdrawn = self._ours(), {}, [], []
         for change, mine in zip(rowless, self._target.dots_of([change[0] for change in rowless]), strict=True):
             key, dot = change[0], change[2:]
             if self._newest_wins and self._store.reserved.key_taken(key, self._pending):
@@ -234,6 +234,7 @@ class RowMerge:
                 remaining.append(change)
             elif mine[:2] == dot and is_site_filter(text):  # The hub withdraws this version.
                 left[key] = mine
+                withdrawn.append(dot)
             elif self._counting is not None:  # The row stays while the source may lack one of its totals.
                 if self._theirs.holds(mine, row):
                     left[key] = mine
@@ -249,6 +250,8 @@ class RowMerge:
             elif self._newest_wins and dot[1] >= mine[1]:
                 contested.append(dot)  # it will win without a new dot, so it has to come again
         self._remove(left)
+        due_changes.note_withdrawn(self._incoming, ours.knowledge, withdrawn)
+        due_changes.note_returned(self._incoming, ours.knowledge, (change[2:] for change in remaining))
         if contested:
             self._incoming.gained |= Knowledge(due={text: DotSet.of(contested)})
         return remaining
@@ -475,7 +478,7 @@ class RowMerge:
 
     def _protected(self, ours: Version, theirs: Version) -> Version | None:
         """Return the one of two concurrent versions that wins by rule 11, and log the other."""
-        forbids = partial(self._exchanges.site_rights.forbids, self._store)
+        forbids = partial(self._exchanges.site_rights.forbids, self._store, self._keep)
         if (is_ours := forbids(theirs, ours)) == forbids(ours, theirs):
             if not (is_ours and self._newest_wins) or node_of(ours.dot[0]) == node_of(theirs.dot[0]):
                 return None

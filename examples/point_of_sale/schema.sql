@@ -4,7 +4,8 @@
 CREATE TABLE product (sku text PRIMARY KEY, cents integer NOT NULL);
 
 -- All shops sell from one warehouse. Their concurrent changes of a counter add up.
-CREATE DISTRIBUTED TABLE stock (sku text PRIMARY KEY, on_hand integer NOT NULL) WITH (counters = 'on_hand');
+CREATE DISTRIBUTED TABLE stock (sku text PRIMARY KEY, on_hand integer NOT NULL)
+    WITH (counters = 'on_hand', on_error = 'quarantine', on_conflict = 'newest');
 
 -- Two shops can register the same address. The hub then sets the second customer aside, with that customer's sales.
 CREATE DISTRIBUTED TABLE customer (

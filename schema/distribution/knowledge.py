@@ -27,6 +27,8 @@ _NAME_OR_NUMBER: Final = re.compile(r'("[^"]*")|[0-9.]+')
 
 SITE_FILTER: Final = "site "
 """Begins the text of a filter that also has the policies of a confined site. Every row that the site stores passes those."""
+WITHDRAWN: Final = "withdrawn"
+"""The key in `Knowledge.due` for a confined site's own versions that the hub has hidden. They can return."""
 
 
 def site_filter(text: str | None) -> str:

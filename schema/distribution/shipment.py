@@ -66,7 +66,7 @@ class ChangeColumns(Sequence[Change]):
             return list(zip(self.origins, self.counters, strict=True))
         return [dot if dot[2] else dot[:2] for dot in zip(self.origins, self.counters, self.lineages, strict=True)]
 
-    def only(self, wanted: Sequence[bool]) -> "ChangeColumns":
+    def only(self, wanted: Sequence[object]) -> "ChangeColumns":
         """Return the changes whose flag is set."""
         columns: Any = self.keys, self.rows, self.origins, self.counters, self.lineages
         return self if all(wanted) else ChangeColumns(*(list(compress(column, wanted)) for column in columns))

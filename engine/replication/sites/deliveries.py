@@ -18,14 +18,14 @@ from typing import TYPE_CHECKING, cast
 
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers, covers_all, node_of
+from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all, node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication import shipments
 from exdbsql.engine.replication.pieces import read_slices
 from exdbsql.engine.replication.sites.rights import Right, row_of_key
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot, DotSet
-from exdbsql.schema.distribution.knowledge import Bookmark, Knowledge
+from exdbsql.schema.distribution.knowledge import WITHDRAWN, Bookmark, Knowledge
 from exdbsql.schema.distribution.shipment import (
     EXCLUDED,
     Change,
@@ -71,7 +71,8 @@ class Delivery:
             skipped = DotSet.up_to(last.vector) - due
             self.needs_keys = not self._is_by_key and last.vector != own.bound
         elif covers_all(own.bound, {one: at for one, at in target.evicted.items() if node_of(one) == site_id}):
-            self._unwanted, skipped = skipped & (target.received | DotSet.up_to(target.evicted)), NO_DOTS
+            dropped = (target.received | DotSet.up_to(target.evicted)) - target.due.get(WITHDRAWN, NO_DOTS)
+            self._unwanted, skipped = skipped & dropped, NO_DOTS
         else:  # Rule 4 could bring back a version that the site has replaced and evicted.
             bookmarks = {}
         knowledge = replace(own, filtered={}, bookmarks=bookmarks, due=target.due)
@@ -87,7 +88,7 @@ class Delivery:
         changes = shipments.changes_in(self._store, self._blocks, view)
         return shipments.as_pieces(self._empty, chain(withdrawn, (self._shown(view, one, present) for one in changes)))
 
-    def _visible(self, view: Transaction, keys: Sequence[Key], rows: Sequence[Row | None]) -> list[bool]:
+    def _visible(self, view: Transaction, keys: Sequence[Key], rows: Sequence[Row | None]) -> list[bool | None]:
         """The site's own filter never reads a hidden row."""
         table, matches = self._store.definition, self._filter.matches
         if self._is_by_key and not all(rows):
@@ -103,14 +104,14 @@ class Delivery:
         for part, rows in read_slices(store, list(listed.keys), partial(view.get_each, store)):
             keys, dots = listed.keys[part], listed[part].dots()
             with self._database.commit_lock:
-                newest = self._dots.get_many(keys)
+                newest = self._dots.get_many(keys)  # Only those that `_own` has received are in the snapshot.
             gone: list[Change] = []
             for key, dot, row, mine, is_shown in zip(
                 keys, dots, rows, newest, self._visible(view, keys, rows), strict=True
             ):
-                if row is None and mine and covers(self._own.bound, mine):
+                if row is None and mine and mine in self._own.received:
                     gone.append(self._delete(key, mine))
-                elif not (row and is_shown) and self._withdraws(dot, mine):
+                elif (row is None or is_shown is False) and self._withdraws(dot, mine):
                     gone.append((key, EXCLUDED, dot[0], dot[1]))
             present.update(zip(keys, (dot[:2] for dot in dots), strict=True))
             present.update((change[0], ()) for change in gone)
@@ -119,10 +120,10 @@ class Delivery:
     def _withdraws(self, dot: Dot, mine: Dot | None) -> bool:
         """Whether the site is to remove its version `dot` of a hidden or absent row, whose version here is `mine`.
 
-        A version that the site has written would not come again. It stays, unless it may have to follow a parent row.
+        A version that the site has written stays, unless it may have to follow a parent row.
         """
-        if mine and mine[:2] == dot[:2]:
-            return bool(self._right.inputs) or node_of(dot[0]) != self._site_id
+        if mine and mine[:2] == dot[:2] and node_of(dot[0]) == self._site_id and not self._right.inputs:
+            return False
         return dot in (self._own.received if mine else self._own.held)
 
     def _shown(self, view: Transaction, changes: ChangeColumns, present: ScratchMap) -> Sequence[Change]:

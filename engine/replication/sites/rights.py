@@ -1,5 +1,6 @@
 """What the role of a confined site may do with the rows of a table."""
 
+import logging
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -27,6 +28,8 @@ from exdbsql.schema.model.table import Table
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
 
+log = logging.getLogger("exdbsql.cluster")
+
 
 def is_row_error(error: Error) -> bool:
     """Whether the values of a row can cause an error, unlike a conflict, a missing feature or a fault of this node."""
@@ -44,7 +47,7 @@ class Right:
     def __init__(self, database: "EngineState", table: Table, role: str, command: str, is_new: bool) -> None:
         catalog = definitions_in_force(database)
         self._name, self._is_new, self._id = bare_name(table.name), is_new, os.urandom(8)
-        self._role, self._command = role, command
+        self._role, self._command, self._has_failed = role, command, False
         self.is_granted = has_row_privilege(catalog.dictionary, table, role, command)
         self._filter = RoleFilter(lambda _, rows: ())
         if self.is_granted:
@@ -68,15 +71,20 @@ class Right:
             return os.urandom(8)
         return self._id + repr([store.changed_at for store in self.inputs]).encode()
 
-    def allows(self, view: Transaction, rows: Sequence[Row]) -> list[bool]:
-        """Test each row. One that makes a policy fail is not allowed, because the error could quote hidden values."""
+    def allows(self, view: Transaction, rows: Sequence[Row]) -> list[bool | None]:
+        """Test each row. None means that a policy fails. Only the log gets that error, which can quote hidden values."""
         try:
             passing = set(with_known_errors("a policy", partial(self._filter.passing, view))(rows)) if rows else ()
         except Error as error:
             if not is_row_error(error):
                 raise
+            if not self._has_failed:
+                self._has_failed = True
+                log.warning(
+                    'a policy of table %s fails for the role "%s" of a site: %r', self._name, self._role, error.message
+                )
             half = len(rows) // 2
-            return self.allows(view, rows[:half]) + self.allows(view, rows[half:]) if half else [False]
+            return self.allows(view, rows[:half]) + self.allows(view, rows[half:]) if half else [None]
         return [True] * len(rows) if len(passing) == len(rows) else list(map(passing.__contains__, range(len(rows))))
 
     def refusal(self) -> Error:
@@ -122,19 +130,18 @@ class SiteRights:
         finally:
             transaction.rollback()
 
-    def forbids(self, store: StoredTable, version: Version, other: Version) -> bool:
-        """Whether `version` may not replace the row of a concurrent one, because it stems from a confined site.
+    def forbids(self, store: StoredTable, keep: str | None, version: Version, other: Version) -> bool:
+        """Whether `version` must lose against a concurrent row, which its voter lacked and could not test.
 
-        The voter that accepted the version lacked that row, so it could not apply the policies to it. So did a voter
-        that has discarded a site's insert. A site itself only protects its own rows from deletes.
+        That holds for the change of a site that may not change that row. Unless the user chooses a side to `keep`, it
+        also holds for a tombstone that may stem from discarding a site's insert. A site protects only its own rows.
         """
         here = node_of(self._database.origin)
         if other.row is None or (self.admission(here) and (version.row or node_of(other.dot[0]) != here)):
             return False
         if (site := self.admission(node_of(version.dot[0]))) is None:
-            return (
-                version.row is None and is_resolution(version.dot) and bool(self._database.dictionary.access.admissions)
-            )
+            discards = self._database.dictionary.access.admissions and store.definition.on_error == "quarantine"
+            return bool(discards) and keep is None and version.row is None and is_resolution(version.dot)
         try:
             right = self.of(site, store, "DELETE" if version.row is None else "UPDATE")
         except (NotSupportedError, ProgrammingError):  # An unusable policy must not stop the voters' exchanges.

@@ -15,7 +15,7 @@ from operator import itemgetter, lt, not_
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
+from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all, node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.counter_merge import with_own_totals
 from exdbsql.engine.replication.merge_target import MergeTarget
@@ -24,7 +24,7 @@ from exdbsql.engine.replication.sites.rights import Right, SiteRights, row_of_ke
 from exdbsql.engine.replication.sites.row_checks import checked_keys, violations
 from exdbsql.engine.txn.constraints import pending_conflict
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.distribution.dot_set import DotSet
+from exdbsql.schema.distribution.dot_set import NO_DOTS, DotSet
 from exdbsql.schema.distribution.hybrid_clock import latest_plausible
 from exdbsql.schema.distribution.knowledge import Knowledge, is_site_filter, site_filter
 from exdbsql.schema.distribution.shipment import Change, ChangeColumns, ScratchMap, TableShipment, columns_of
@@ -173,12 +173,25 @@ class Submission:
         return right.is_by_key and not any(one.distributed for one in right.inputs)
 
     def too_late(self, some: Sequence[Change], target: MergeTarget) -> list[bool]:
-        """Tell which changes update a deleted row, if the role could not insert it again. The delete then wins."""
+        """Tell which changes update a deleted row, if the role could not insert it again. The delete then wins.
+
+        A site that has seen the delete may have a newer row from another voter, so this voter must first catch up.
+        """
         if self._rights.of(self._site, self._store, "INSERT", is_new=True).is_granted:
             return []
+        assert self._claimed is not None
+        foreign = {origin: last for origin, last in self._claimed.bound.items() if not self._is_own(origin)}
+        unsure = NO_DOTS if covers_all(self._dots.vector, foreign) else self._claimed.offered
         may_update, changes = self._rights.of(self._site, self._store, "UPDATE").is_granted, columns_of(some)
         return [
-            bool(may_update and change[1] and dot and change[3] <= self._latest and target.row_of(change[0]) is None)
+            bool(
+                may_update
+                and change[1]
+                and dot
+                and dot not in unsure
+                and change[3] <= self._latest
+                and target.row_of(change[0]) is None
+            )
             for change, dot in zip(changes, target.dots_of(changes.keys), strict=True)
         ]
 

@@ -318,6 +318,9 @@ def test_a_policy_that_fails_for_a_row_hides_only_that_row(chain):
     net = chain(policy="CASE WHEN n = 3 THEN id::int > 0 ELSE true END")
     net.gather(1, 0)
     assert ids(net, 1) == ["a", "b"]
+    net.everywhere("ALTER POLICY own ON t USING (pg_has_role('nobody', 'member'))")
+    net.gather(1, 0)
+    assert ids(net, 1) == ["a", "b"]
     net.everywhere("ALTER POLICY own ON t USING (shop = current_setting('app.shop'))")
     with pytest.raises(NotSupportedError, match="needs a session"):
         net.gather(1, 0)
@@ -476,3 +479,56 @@ def test_any_error_of_one_row_holds_back_only_that_row(chain):
     net.run(1, "INSERT INTO t VALUES ('c', 'nobody'), ('d', 'site1')")
     assert net.scatter(1, 0).quarantined == {("t", 0): 1}
     assert "d" in ids(net, 0)
+
+
+def test_a_row_that_reaches_the_hub_during_a_delivery_stays_on_its_site(chain):
+    net = chain(*LINES)
+    net.gather(1, 0)
+    net.run(0, "UPDATE t SET n = 9")
+    net.run(1, "INSERT INTO line VALUES (1, 'a')")
+    hub, site = net.hosts[0].engine.exchange, net.hosts[1].engine.exchange
+    pieces = filter(None, hub.deliver(1, site.vectors(["t", "line"]), {}, site.read_keys))
+    assert next(pieces).table == "t"
+    net.scatter(1, 0)
+    assert [change for piece in pieces if piece.table == "line" for change in piece.changes] == []
+
+
+def test_a_child_that_the_site_has_written_returns_with_its_parent(chain):
+    net = chain(*LINES)
+    net.gather(1, 0)
+    net.run(1, "INSERT INTO line VALUES (1, 'a')")
+    net.scatter(1, 0)
+    for shop, lines in [("site2", []), ("site1", [1])] * 2:
+        net.run(0, f"UPDATE t SET shop = '{shop}' WHERE id = 'a'")
+        net.gather(1, 0)
+        assert ids(net, 1, "line") == lines
+    net.evict(1, 0)
+    net.run(0, "UPDATE t SET n = 0 WHERE id = 'b'")
+    net.gather(1, 0)
+    assert ids(net, 1, "line") == []
+
+
+@pytest.mark.parametrize(("options", "grant"), [("", "SELECT, UPDATE"), ("WITH (counters = 'n')", "ALL")])
+def test_an_old_tombstone_on_a_lagging_voter_does_not_beat_an_update(chain, options, grant):
+    table = f"CREATE DISTRIBUTED TABLE u (id int PRIMARY KEY, n int NOT NULL) {options}"
+    net = chain(table, f"GRANT {grant} ON u TO sites", voters=(0, 10))
+    net.run(0, "INSERT INTO u VALUES (1, 1)", "DELETE FROM u")
+    net.gather(10, 0)
+    net.run(10, "INSERT INTO u VALUES (1, 50)")
+    net.gather(1, 10)
+    net.run(1, "UPDATE u SET n = n - 1")
+    with pytest.raises(Error, match=r"permission denied|being changed"):
+        net.scatter(1, 0, 10)
+    net.gather(0, 10)
+    net.scatter(1, 0, 10)
+    assert net.run(0, "TABLE u") == net.run(10, "TABLE u") == [(1, 49)]
+
+
+def test_a_chosen_side_wins_although_it_is_a_resolved_delete(chain):
+    net = chain(QUARANTINE, voters=(0, 10))
+    net.gather(10, 0)
+    net.run(0, "DELETE FROM t")
+    for _ in range(2):
+        net.run(10, "UPDATE t SET n = n + 1")
+        net.gather(0, 10, keep="target")
+    assert ids(net, 0) == []

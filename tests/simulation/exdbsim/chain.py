@@ -32,7 +32,10 @@ class Chain(Scenario):
             f"CREATE DISTRIBUTED TABLE t (id int, shop text, version int, PRIMARY KEY ({self.key}))"
             f" WITH (on_conflict = '{rule}', on_error = quarantine, storage = {storage})",
             "CREATE DISTRIBUTED TABLE stock (id int PRIMARY KEY, n int NOT NULL) WITH (counters = 'n')",
-            "GRANT ALL ON t, stock TO sites",
+            "CREATE DISTRIBUTED TABLE note (id int PRIMARY KEY, t int) WITH (on_error = quarantine)",
+            "GRANT ALL ON t, stock, note TO sites",
+            "ALTER TABLE note ENABLE ROW LEVEL SECURITY",
+            "CREATE POLICY own ON note USING (t IN (SELECT id FROM t)) WITH CHECK (true)",
             "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
             "CREATE POLICY own ON t USING (shop = current_user)",
             voters=VOTERS,
@@ -78,6 +81,10 @@ class Chain(Scenario):
             self.net.run(node, sql)
             self.trace.append(f"{node} {'deletes' if deletes else 'writes'} {key} {shop} {version} over {former}")
             self.live = self.live - former | (set() if deletes or node == FORGER else {version})
+
+    def annotate(self, node):
+        self.counts["notes"] += 1
+        self.net.run(node, f"INSERT INTO note VALUES ({self.counts['notes']}, {self.rng.randrange(5)})")
 
     def sell(self, node):
         with suppress(ConflictError):
@@ -129,7 +136,10 @@ class Chain(Scenario):
             self.require(
                 self.rows(site) == [row for row in self.rows(0) if row[1] == f"site{site}"], f"site {site} differs"
             )
+            notes = net.run(0, f"SELECT * FROM note WHERE t IN (SELECT id FROM t WHERE shop = 'site{site}')")
+            self.require(net.run(site, "TABLE note") == notes, f"the notes of site {site} differ")
             self.require(not net.gather(site, 0).travelled, "rows keep travelling")
+        self.require(len(net.run(0, "TABLE note")) == self.counts["notes"], "notes are lost")
         sums = [net.run(node, "SELECT n FROM stock") for node in (*VOTERS, *HONEST)]
         self.require(sums == [[(self.counts["sold"],)]] * 4, f"{sums} are not {self.counts['sold']}")
 
@@ -137,7 +147,14 @@ class Chain(Scenario):
     @patch.object(tasks, "TURN_ROWS", 2)
     @patch("exdbsql.cluster.threads.fibers.sleep", lambda seconds: None)
     def run(self):
-        actions = {self.write: 30, self.sell: 10, self.exchange: 50, self.sweep: 5, self.renew_policy: 5}
+        actions = {
+            self.write: 30,
+            self.sell: 10,
+            self.annotate: 10,
+            self.exchange: 50,
+            self.sweep: 5,
+            self.renew_policy: 5,
+        }
         with TemporaryDirectory() as folder, closing(self._open(Path(folder))):
             for action in self.rng.choices(list(actions), list(actions.values()), k=100):
                 self.now += 1
