@@ -103,14 +103,15 @@ class Gather(Operation):
     def _pieces(self, place: int, later: Mapping[tuple[int, str], ScratchMap]) -> Iterator[TableShipment]:
         """One source's pieces, without the rows that a later source has seen and changed since.
 
-        The later source was not asked for what the earlier ones cover, so the other direction does not occur.
+        The later source was not asked for what the earlier ones cover, so the other direction does not occur. It was asked
+        for a confined site's rows, so a key in its shipment does not show that it has changed one of those.
         """
         source, reader = self._shipped[place]
         for piece in reader.shipments():
             self._count_travelled(piece, source, self.node_id)
             changes = piece.changes
             for (other, table), keys in later.items():
-                if other > place and table == piece.table and keys:
+                if other > place and table == piece.table and keys and self._ships_all(source):
                     seen = self._shipped[other][1].vectors[table].held
                     changes = [one for one in changes if one[0] not in keys or (one[2], one[3]) not in seen]
             yield replace(piece, changes=changes)

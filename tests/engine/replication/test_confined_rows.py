@@ -532,3 +532,12 @@ def test_a_chosen_side_wins_although_it_is_a_resolved_delete(chain):
         net.run(10, "UPDATE t SET n = n + 1")
         net.gather(0, 10, keep="target")
     assert ids(net, 0) == []
+
+
+@pytest.mark.parametrize("sources", [(1, 10), (10, 1)])
+def test_a_row_arrives_that_a_site_and_a_voter_both_send(chain, sources):
+    net = chain(voters=(0, 10))
+    net.run(1, "INSERT INTO t VALUES ('c', 'site1')")
+    net.scatter(1, 10)
+    net.gather(0, *sources)
+    assert "c" in ids(net, 0)

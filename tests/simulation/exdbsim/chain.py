@@ -83,6 +83,8 @@ class Chain(Scenario):
             self.live = self.live - former | (set() if deletes or node == FORGER else {version})
 
     def annotate(self, node):
+        if node == FORGER:  # Its false vector would make the voters differ in its own rows.
+            return
         self.counts["notes"] += 1
         self.net.run(node, f"INSERT INTO note VALUES ({self.counts['notes']}, {self.rng.randrange(5)})")
 
