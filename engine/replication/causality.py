@@ -1,13 +1,16 @@
 """Tells from a node's knowledge which versions of a row it has seen (R10 in docs/consensus.md)."""
 
 from collections.abc import Callable
+from dataclasses import replace
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.version_vectors import covers, is_other_lineage, is_resolution, node_of
-from exdbsql.schema.distribution.dot_set import Dot
-from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot
+from exdbsql.schema.distribution.knowledge import Knowledge, is_site_filter
 from exdbsql.schema.distribution.shipment import RowFilter
 from exdbsql.schema.errors import Error
+from exdbsql.schema.model.conflict_policy import NEWEST_WINS
+from exdbsql.schema.model.table import Table
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 
@@ -73,3 +76,13 @@ class Causality:
             return row is not None and self.compile_filter(text).matches(row)
         except Error:
             return False
+
+
+def without_displaced(knowledge: Knowledge, table: Table) -> Knowledge:
+    """Return what a confined site's changes replace. A version that another voter's has displaced there is only due."""
+    due = {text: dots for text, dots in knowledge.due.items() if is_site_filter(text)}
+    if not due or table.on_conflict == NEWEST_WINS:
+        return knowledge
+    return replace(
+        knowledge, filtered={text: dots - due.get(text, NO_DOTS) for text, dots in knowledge.filtered.items()}
+    )

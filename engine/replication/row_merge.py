@@ -42,7 +42,7 @@ from exdbsql.engine.mvcc.dots.version_vectors import (
 )
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication import due_changes, shipments
-from exdbsql.engine.replication.causality import Causality
+from exdbsql.engine.replication.causality import Causality, without_displaced
 from exdbsql.engine.replication.counter_merge import CounterMerge, by_author, delivered, submitted
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
 from exdbsql.engine.replication.merge_target import MergeTarget
@@ -211,7 +211,11 @@ class RowMerge:
                 self._gain(theirs.passed_on(self._filter, DotSet.of(dots)))
 
     def _ours(self) -> Causality:
-        return Causality(node_of(self._database.origin), self._target.knowledge(), self._compile)
+        return Causality(
+            node_of(self._database.origin),
+            without_displaced(self._target.knowledge(), self._store.definition),
+            self._compile,
+        )
 
     def _apply_filter(self, changes: Sequence[Change], text: str) -> list[Change]:
         """Apply rule 6, and return the changes that remain to be merged.

@@ -15,6 +15,7 @@ from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, lineages_in, part_of
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all, node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.replication.causality import without_displaced
 from exdbsql.engine.replication.pieces import piece_rows, read_slices
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.schema.distribution.dot_set import DotSet, Lineage
@@ -125,7 +126,7 @@ def select(
     """Capture the changes that `target` lacks under the row filter `text`. The caller holds the commit lock."""
     own, (bound, gaps) = dots.knowledge, target.with_bookmark(dots.epoch).bound_and_gaps(text)
     if own.bookmarks or own.due or target.due:
-        own = replace(own, bookmarks={}, due=target.due)
+        own = replace(without_displaced(own, store.definition), bookmarks={}, due=target.due)
     may_miss_deletes = bool(dots.floor) and (target.is_partial or not covers_all(target.bound, dots.floor))
     misses_deletes = may_miss_deletes and not (DotSet.up_to(dots.floor) & own.held) <= target.under(text)
     # A new target gets all rows anyway. Otherwise, the absence of a row proves nothing after an eviction.

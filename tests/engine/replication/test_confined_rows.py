@@ -541,3 +541,13 @@ def test_a_row_arrives_that_a_site_and_a_voter_both_send(chain, sources):
     net.scatter(1, 10)
     net.gather(0, *sources)
     assert "c" in ids(net, 0)
+
+
+def test_a_site_does_not_silently_replace_both_versions_of_two_voters(chain):
+    net = chain(voters=(0, 10))
+    net.run(10, "INSERT INTO t VALUES ('a', 'site1', 7)")
+    net.gather(1, 0, 10)
+    net.run(1, "UPDATE t SET n = 8 WHERE id = 'a'")
+    for exchange in (net.scatter, net.gather):
+        with pytest.raises(Error, match="was changed both"):
+            exchange(1, 0)
