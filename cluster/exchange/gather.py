@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from itertools import repeat
 from typing import Any
 
 from exdbsql.cluster.exchange import frames
@@ -19,7 +18,7 @@ class Gather(Operation):
 
     def __init__(self, *arguments: Any) -> None:
         super().__init__(*arguments)
-        self._left = list(self.nodes)
+        self._left = sorted(self.nodes, key=self._store.is_confined)  # A site's change may build on a voter's row.
         self._reader = frames.ShipmentReader(self._store.map_on_disk)
         self._shipped: list[tuple[int, frames.ShipmentReader]] = []
         self._announced = 0  # the rows that the current source will send, if they are many
@@ -86,7 +85,7 @@ class Gather(Operation):
         self._run(self._commit(), is_cancellable=False)
 
     def _later_changes(self) -> Steps[dict[tuple[int, str], ScratchMap]]:
-        """By place of the source and table, the keys of each shipment that may supersede rows of an earlier one."""
+        """By place of the source and table, the dots by key of each shipment that may supersede rows of an earlier one."""
         found: dict[tuple[int, str], ScratchMap] = {}
         for place, (source, reader) in enumerate(self._shipped[1:], 1):
             for table, vector in reader.vectors.items() if self._ships_all(source) else ():
@@ -96,24 +95,30 @@ class Gather(Operation):
                     on_disk = self._store.map_on_disk(table, reader.cost)
                     found[place, table] = {} if on_disk is None else on_disk
                     for changes in reader.peek(table):
-                        found[place, table].update(zip(changes.keys, repeat(None)))
+                        found[place, table].update(
+                            zip(changes.keys, zip(changes.origins, changes.counters, strict=True), strict=True)
+                        )
                         yield len(changes)
         return found
 
     def _pieces(self, place: int, later: Mapping[tuple[int, str], ScratchMap]) -> Iterator[TableShipment]:
         """One source's pieces, without the rows that a later source has seen and changed since.
 
-        The later source was not asked for what the earlier ones cover, so the other direction does not occur. It was asked
-        for a confined site's rows, so a key in its shipment does not show that it has changed one of those.
+        The later source was not asked for what the earlier ones cover, so the other direction does not occur. A shipment can still
+        repeat a version, if it is complete or follows that of a confined site.
         """
         source, reader = self._shipped[place]
         for piece in reader.shipments():
             self._count_travelled(piece, source, self.node_id)
             changes = piece.changes
             for (other, table), keys in later.items():
-                if other > place and table == piece.table and keys and self._ships_all(source):
+                if other > place and table == piece.table and keys:
                     seen = self._shipped[other][1].vectors[table].held
-                    changes = [one for one in changes if one[0] not in keys or (one[2], one[3]) not in seen]
+                    changes = [
+                        one
+                        for one in changes
+                        if tuple(keys.get(one[0], one[2:4])) == one[2:4] or (one[2], one[3]) not in seen
+                    ]
             yield replace(piece, changes=changes)
 
     def _commit(self) -> Steps[None]:

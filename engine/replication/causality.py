@@ -79,7 +79,7 @@ class Causality:
 
 
 def without_displaced(knowledge: Knowledge, table: Table) -> Knowledge:
-    """Return what a confined site's changes replace. A version that another voter's has displaced there is only due."""
+    """Omit the versions that a confined site has dropped for another voter's, so that its changes conflict with them."""
     due = {text: dots for text, dots in knowledge.due.items() if is_site_filter(text)}
     if not due or table.on_conflict == NEWEST_WINS:
         return knowledge

@@ -21,7 +21,6 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.replication.resolution import Resolver, Version
-from exdbsql.engine.txn.constraints import key_text, pending_conflict
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.shipment import Change
 from exdbsql.schema.errors import DataError, OperationalError
@@ -185,12 +184,10 @@ def with_own_totals(
         raise OperationalError(message, sqlstate=PROGRAM_LIMIT_EXCEEDED)
     tally = Tally(totals, sent.edit, min(sent.rulings, stored.rulings + 1))
     if not tally.has_seen_edit(tally):  # The edit is another node's too.
-        if (
-            row and stored.totals and store.newest(key) is None
-        ):  # This node has yet to get the new row of a deleted key.
-            raise pending_conflict(store, key_text(store, key))
-        row = store.newest(key) if stored.totals else row
-        tally = Tally(totals, stored.edit if tally.has_seen_edit(stored) else (0, NO_RUN))
+        present = store.newest(key) if stored.totals else row
+        if row and not present:  # It does not continue this node's tombstone.
+            return key, row, origin, counter, Tally(totals).to_bytes()
+        row, tally = present, Tally(totals, stored.edit if tally.has_seen_edit(stored) else (0, NO_RUN))
     if row and len(row) == len(store.definition.columns):  # Row policies must see the values that count.
         with suppress(DataError):  # The merge reports it.
             row = counters.with_values(row, _joined(stored, tally))

@@ -3,6 +3,8 @@
 A node keeps nothing of a row that it has evicted or that a filter excludes. If it has or gets an older version of that
 row, it must hear of the newer one again. A new dot would achieve that, but it would also beat later changes.
 The node therefore marks the old dot as *due*, until a shipment has *repeated* it.
+
+In any table, a confined site also marks the versions that the hub has withdrawn, or that another voter's have displaced.
 """
 
 from collections.abc import Iterable, Sequence

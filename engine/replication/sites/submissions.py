@@ -15,6 +15,7 @@ from operator import itemgetter, lt, not_
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.tallies import Tally
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all, node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.counter_merge import with_own_totals
@@ -22,7 +23,7 @@ from exdbsql.engine.replication.merge_target import MergeTarget
 from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange
 from exdbsql.engine.replication.sites.rights import Right, SiteRights, row_of_key
 from exdbsql.engine.replication.sites.row_checks import checked_keys, violations
-from exdbsql.engine.txn.constraints import pending_conflict
+from exdbsql.engine.txn.constraints import key_text, pending_conflict
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.distribution.dot_set import NO_DOTS, DotSet
 from exdbsql.schema.distribution.hybrid_clock import latest_plausible
@@ -139,11 +140,16 @@ class Submission:
             for kind in (("INSERT", True), ("UPDATE", False), ("UPDATE", True), ("DELETE", False))
         }
         inserted, replaced, updated, deleted = tests.values()
+        without_edit = (
+            {one[0] for one in changes if not Tally.of(one[2:]).edit[0]} if self._store.definition.counters else ()
+        )
         errors = {key: _from_the_future() for key in compress(changes.keys, map(self._latest.__lt__, changes.counters))}
         for key, row, dot in zip(changes.keys, changes.rows, target.dots_of(changes.keys), strict=True):
             old = dot and target.row_of(key)
             if old is None and row is not None:
                 inserted[key] = row
+                if dot and key in without_edit:  # This voter has yet to get the new row of a deleted key.
+                    errors[key] = pending_conflict(self._store, key_text(self._store, key))
             elif old is not None and row is not None:
                 replaced[key], updated[key] = old, row
             elif old is not None or judges_tombstones:
@@ -181,7 +187,7 @@ class Submission:
             return []
         assert self._claimed is not None
         foreign = {origin: last for origin, last in self._claimed.bound.items() if not self._is_own(origin)}
-        unsure = NO_DOTS if covers_all(self._dots.vector, foreign) else self._claimed.offered
+        unsure = NO_DOTS if covers_all(self._dots.knowledge, foreign) else self._claimed.offered
         may_update, changes = self._rights.of(self._site, self._store, "UPDATE").is_granted, columns_of(some)
         return [
             bool(

@@ -519,8 +519,9 @@ def test_an_old_tombstone_on_a_lagging_voter_does_not_beat_an_update(chain, opti
     net.run(1, "UPDATE u SET n = n - 1")
     with pytest.raises(Error, match=r"permission denied|being changed"):
         net.scatter(1, 0, 10)
-    net.gather(0, 10)
-    net.scatter(1, 0, 10)
+    net.everywhere("ALTER TABLE u SET (on_error = quarantine)")
+    assert net.scatter(1, 0, 10).quarantined == {("u", 0): 1}
+    net.gather(0, 1, 10)
     assert net.run(0, "TABLE u") == net.run(10, "TABLE u") == [(1, 49)]
 
 
@@ -551,3 +552,37 @@ def test_a_site_does_not_silently_replace_both_versions_of_two_voters(chain):
     for exchange in (net.scatter, net.gather):
         with pytest.raises(Error, match="was changed both"):
             exchange(1, 0)
+
+
+def test_a_row_arrives_that_a_complete_shipment_repeats(chain):
+    net = chain(voters=(0, 10), sites=())
+    net.run(0, "DELETE FROM t WHERE id = 'secret'", "INSERT INTO t VALUES ('c', '')")
+    net.gather(10, 0)
+    net.sweep()
+    net.hosts[0].do("evict", {"t": lambda row: row[0] == "a"}, [10])
+    net.open(11)
+    net.run(11, "CREATE DISTRIBUTED TABLE t (id text PRIMARY KEY, shop text, n int CHECK (n < 100))")
+    net.gather(11, 0, 10)
+    assert ids(net, 11) == ["a", "b", "c"]
+
+
+def test_a_retry_applies_the_present_rights(chain):
+    net = chain(QUARANTINE, grant="SELECT")
+    net.run(1, "INSERT INTO t VALUES ('c', 'site1')")
+    net.scatter(1, 0)
+    net.run(0, "GRANT INSERT ON t TO sites")
+    assert net.hosts[0].do("resolve_quarantined", {"t": None}, None, keep=None).resolved == {"t": 1}
+    assert "c" in ids(net, 0)
+
+
+def test_a_site_corrects_a_row_that_a_voter_with_its_old_tombstone_has_quarantined(chain):
+    net = chain(QUARANTINE, "CREATE UNIQUE INDEX ON t (n)", grant="SELECT, UPDATE", voters=(0, 10))
+    net.run(0, "DELETE FROM t WHERE id = 'a'")
+    net.gather(10, 0)
+    net.run(0, "UPDATE t SET n = 7 WHERE id = 'secret'")
+    net.run(10, "INSERT INTO t VALUES ('a', 'site1', 7)")
+    net.scatter(10, 0, 1)
+    net.run(1, "UPDATE t SET n = 8 WHERE id = 'a'")
+    net.scatter(1, 0, 10)
+    net.gather(0, 10)
+    assert net.run(0, "SELECT n FROM t WHERE id = 'a'") == [(8,)]
