@@ -77,12 +77,12 @@ def check_str(parameter: str, value: object) -> str:
     return value
 
 
-def check_secret(secret: object) -> None:
+def check_secret(secret: object, name: str = "secret") -> None:
     """Raise InvalidParameterError unless the value is None or a valid cluster secret. The message omits the value."""
     if secret is not None and type(secret) is not str:
-        raise wrong("secret", f"expected a str, got {type(secret).__name__}")
+        raise wrong(name, f"expected a str, got {type(secret).__name__}")
     if secret is not None and len(secret) < MIN_SECRET_LENGTH:
-        raise wrong("secret", f"must have at least {MIN_SECRET_LENGTH} characters", "use secrets.token_hex()")
+        raise wrong(name, f"must have at least {MIN_SECRET_LENGTH} characters", "use secrets.token_hex()")
 
 
 def split_address(addr: str, parameter: str = "addr") -> tuple[str, int]:
@@ -312,7 +312,7 @@ class ClusterParams:
         self._check_nodes()
         self._check_numbers()
         check_secret(self.secret)
-        check_secret(self.fallback_secret)
+        check_secret(self.fallback_secret, "fallback_secret")
         if self.fallback_secret is not None and self.secret is None:
             raise wrong("fallback_secret", "needs a secret")
         check_bool("secret_required", self.secret_required)
