@@ -143,13 +143,16 @@ class ExchangeCoordinator:
             done(ExchangeReport())
             return
         self._count += 1
-        # A confined site can abort any operation whose name it knows.
-        name = f"{self.node_id}-{blake2b(b'%d %d' % (self._secret, self._count), digest_size=12).hexdigest()}"
+        name = self._name_of(self._count)
         operation = kind(
             name, self.node_id, others, vectors, self._store, self._host, self.tasks, done, self._ended, keep, filters
         )
         self._own[name] = operation
         self._guarded(operation, operation.start)
+
+    def _name_of(self, number: int) -> str:
+        """A confined site can abort any operation whose name it knows, so it must not be able to guess one."""
+        return f"{self.node_id}-{blake2b(b'%d %d' % (self._secret, number), digest_size=12).hexdigest()}"
 
     def _ended(self, operation: Operation, result: ExchangeReport | Exception) -> None:
         """An own operation has its result."""
