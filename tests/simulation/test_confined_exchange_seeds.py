@@ -15,7 +15,7 @@ from exdbsql.engine.replication.sites.submissions import Submission
     [
         range(3),
         pytest.param(range(3, 14), marks=pytest.mark.slow),
-        pytest.param(range(21, 300), marks=pytest.mark.soak),
+        pytest.param(range(14, 300), marks=pytest.mark.soak),
     ],
 )
 def test_confined_sites_converge(seeds):

@@ -51,7 +51,7 @@ def test_with_tables_on_disk_and_spooled_recovery(monkeypatch: pytest.MonkeyPatc
         ("own-part-is-dropped-at-once", 8, "only one part of the commits"),
         ("own-part-is-not-in-snapshots", 35, "only one part of the commits"),
         ("dots-of-a-former-life", 1, "it names another change"),
-        ("shipped-before-it-is-synced", 8, "has two dots"),
+        ("shipped-before-it-is-synced", 89, "has two dots"),
     ],
 )
 @pytest.mark.slow

@@ -36,7 +36,7 @@ def test_operations_are_atomic_and_tables_converge(block: int) -> None:
         ("decides-for-itself", 32, "on another"),
         ("cancels-while-it-is-decided", 55, "on another"),
         ("forgets-what-it-answered", 89, "still set aside"),
-        ("takes-what-comes-late", 73, "still set aside"),
+        ("takes-what-comes-late", 122, "still set aside"),
     ],
 )
 @pytest.mark.slow

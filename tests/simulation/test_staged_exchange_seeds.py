@@ -35,7 +35,7 @@ def test_a_node_is_killed(kind, command, phase, role):
         ("tasks-are-not-cancelled", 10, "which had ended"),
         ("pieces-are-not-logged", 1, "the change is not there"),
         ("commit-is-not-logged", 1, "that were on its disk"),
-        ("logging-ignores-checkpoints", 245, "covers"),
+        ("logging-ignores-checkpoints", 16, "covers"),
     ],
 )
 def test_a_bug_is_found(bug, first, says):

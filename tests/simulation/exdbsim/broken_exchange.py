@@ -35,7 +35,7 @@ class TakesWhatComesLate(ExchangeCoordinator):
 
     def received(self, sender: int, frame: Frame) -> None:
         if frame[1] == frames.SHIPMENT:
-            self._participant._told.setdefault((sender, frame[2]), {})
+            self._participant._told.setdefault((sender, frame[2]), {}).setdefault(frame[3], {})
         super().received(sender, frame)
 
 
