@@ -78,6 +78,7 @@ def test_the_owner_of_a_site_controls_only_that_site(tmp_path):
         assert stored == [(10,), (20,), (250,), (270,)]
 
 
+@pytest.mark.soak
 def test_a_running_chain_confines_its_sites(tmp_path):
     voters, sites, commits = range(3), range(3, 5), []
 
