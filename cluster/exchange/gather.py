@@ -104,8 +104,8 @@ class Gather(Operation):
     def _pieces(self, place: int, later: Mapping[tuple[int, str], ScratchMap]) -> Iterator[TableShipment]:
         """One source's pieces, without the rows that a later source has seen and changed since.
 
-        The later source was not asked for what the earlier ones cover, so the other direction does not occur. A shipment can still
-        repeat a version, if it is complete or follows that of a confined site.
+        The later source was not asked for what the earlier ones cover, so the other direction does not occur.
+        A complete shipment can still repeat a version.
         """
         source, reader = self._shipped[place]
         for piece in reader.shipments():
