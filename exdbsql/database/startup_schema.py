@@ -24,10 +24,12 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.alterations import check_expressions, single_steps
 from exdbsql.engine.disk.binding import require_rocksdb
 from exdbsql.engine.durability.seed import Seed
-from exdbsql.engine.query.bound.literals import may_have_styled_dates, with_iso_dates
+from exdbsql.engine.query.bound.definition import BoundDefinition
+from exdbsql.engine.query.bound.literals import date_edits, may_have_styled_dates
 from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema import dictionary as public
 from exdbsql.schema import sqlstate
+from exdbsql.schema.bound.new_texts import with_new_texts
 from exdbsql.schema.credentials.passwords import redact
 from exdbsql.schema.ddl.files import definitions_in, schema_text
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
@@ -38,6 +40,8 @@ from exdbsql.schema.model.access import INITIAL_ACCESS
 from exdbsql.schema.model.admissions import NO_CLUSTER, Admission
 from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.model.system_tables import LARGE_OBJECTS
 from exdbsql.schema.versioning.overrides import Overrides, overriding
 from exdbsql.schema.versioning.startup import running_startup_schema
@@ -133,12 +137,18 @@ def _has_styled_dates(ddl: str) -> bool:
     dictionary = new_dictionary()
     try:
         for text, _ in split_statements(ddl):
-            if with_iso_dates(text, dictionary) != text:
-                return True
-            dictionary = dictionary.with_all(parse_ddl(text, dictionary.all_types))
+            for statement in parse_ddl(text, dictionary.all_types):
+                if with_new_texts(statement, dictionary, _with_iso_dates) != statement:
+                    return True
+                dictionary = dictionary.with_ddl(statement)
     except Error:
         return True
     return False
+
+
+def _with_iso_dates(new: StoredText, dictionary: Dictionary) -> str:
+    bound = BoundDefinition(new, dictionary, Names(dictionary))
+    return bound.edited(date_edits(bound))
 
 
 def _restarted_sequences(ddl: str) -> Seed | None:

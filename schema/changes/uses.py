@@ -6,13 +6,11 @@ from typing import Any, NamedTuple
 from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.bound.refs import Ref, routine_ref, spelled_objects
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.ddl_actions import SetType
-from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dependencies import SCHEMA_CONSTANTS, routine_constant_term
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entry_wire import key_to_wire
 from exdbsql.schema.model.lookups import Term
-from exdbsql.schema.model.parts import changed_entries, parts_of, value_of
+from exdbsql.schema.model.parts import value_of
 from exdbsql.schema.model.policies import Policy
 from exdbsql.schema.model.routine_lookup import difference_function, support_functions
 from exdbsql.schema.model.routines import Routine
@@ -122,18 +120,3 @@ def text_uses(dictionary: Dictionary, ref: Ref) -> Iterator[Use]:
             else spelled_objects(text, dictionary).values()
         ):
             yield use_of(text)
-
-
-def new_texts(statement: DdlStatement, before: Dictionary) -> Iterator[tuple[StoredText, Dictionary]]:
-    """The texts that a statement stores or evaluates, each with the dictionary in which it is bound."""
-    made = before.with_ddl(statement)
-    for part, _, old, new in changed_entries(parts_of(before), parts_of(made)):
-        known = [] if old is None else texts_of(part, old)
-        kept = {(one.text, one.member) for one in known if part != "routines"}
-        for one in () if new is None else texts_of(part, new):
-            if (one.text, one.member) not in kept and one not in known:
-                yield one, made
-    if isinstance(statement, AlterTable) and (table := made.tables.get(statement.name)) is not None:
-        for action in statement.actions:
-            if isinstance(action, SetType) and action.using is not None:
-                yield StoredText(action.using, "generated", table, action.name), before

@@ -1,19 +1,20 @@
 """Rewrites a session's DDL to use stored names, so that it means the same on every node and in recovery.
 
-A statement on the schema public of the default database keeps its text.
+A statement on the schema public of the default database keeps its text. The names whose meaning depends on types
+are left to the binder (:mod:`exdbsql.engine.query.bound.creation`).
 """
 
 from collections.abc import Sequence
 from itertools import islice
 
 from exdbsql.schema.bound.binder import definition_binder
-from exdbsql.schema.ddl.call_resolution import call_edits
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.parser import read_ddl
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.ddl.routine_constants import named_routine, signature_constant
 from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES, quote_name
 from exdbsql.schema.lexer.statements import split_tokens
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import Token, TokenKind, closing_token, scan, tokenize
 from exdbsql.schema.model.collate_clauses import collate_clauses
 from exdbsql.schema.model.ddl_statements import DdlStatement
@@ -24,13 +25,13 @@ from exdbsql.schema.model.references import (
     replaced,
 )
 from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.stored_calls import calls_in, implied_label, trees
+from exdbsql.schema.model.stored_calls import Call, calls_in, implied_label, trees
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.type_names import user_array_element
 from exdbsql.schema.versioning.startup import in_startup_schema
 
-__all__ = ["ResolvingReader", "resolved_ddl"]
+__all__ = ["ResolvingReader", "is_contested", "resolved_ddl", "resolved_expression"]
 
 
 def resolved_ddl(text: str, names: Names) -> tuple[str, DdlStatement | None]:
@@ -56,21 +57,38 @@ def resolved_ddl(text: str, names: Names) -> tuple[str, DdlStatement | None]:
         if edits := {(start, end): new for start, end in reader.slices if (new := rewrite(text[start:end], names))}:
             return resolved_ddl(replaced(text, edits), names)
     for start, end in sorted(reader.slices):
-        for reference in references_in(text[start:end]):
-            if reference.suffix and not in_startup_schema() and (routine := named_routine(reference, names)):
-                reader.replacements[start + reference.start, start + reference.end] = signature_constant(routine, names)
-            else:
-                reader.resolve(reference.shifted(start))
-        for call in calls_in(text[start:end]):
-            reader.resolve_call(call, start)
-        for parts, first, last in collate_clauses(text[start:end]):
-            reader.resolve_entry("collations", parts, start + first, start + last)
-    if names.dictionary.routines:
-        calls, edits = call_edits(text, reader.slices, reader.replacements, names)
-        if calls:
-            return resolved_ddl(replaced(text, calls), names)
-        reader.replacements |= edits
+        _resolve_slice(reader, start, end, names)
     return replaced(text, reader.replacements), None if reader.replacements else statement
+
+
+def resolved_expression(text: str, names: Names) -> str:
+    """Like `resolved_ddl`, for an expression."""
+    text = _with_casts(text, names) or text
+    _resolve_slice(reader := ResolvingReader(text, tokenize(text), names), 0, len(text), names)
+    return replaced(text, reader.replacements)
+
+
+def _resolve_slice(reader: ResolvingReader, start: int, end: int, names: Names) -> None:
+    text = reader.text[start:end]
+    for reference in references_in(text):
+        if reference.suffix and not in_startup_schema() and (routine := named_routine(reference, names)):
+            reader.replacements[start + reference.start, start + reference.end] = signature_constant(routine, names)
+        else:
+            reader.resolve(reference.shifted(start))
+    for call in calls_in(text):
+        if not is_contested(call, names):
+            reader.resolve_call(call, start)
+    for parts, first, last in collate_clauses(text):
+        reader.resolve_entry("collations", parts, start + first, start + last)
+
+
+def is_contested(call: Call, names: Names) -> bool:
+    """Whether several schemas of the path have a routine for a call. A start-up schema takes the first, like 0.3.0."""
+    if call.is_operator or call.parts != (bare_name(call.parts[0]),) or in_startup_schema():
+        return False
+    found = {one.name for one in names.routines(call.parts) if one.takes(call.arguments)}
+    is_built_in = "pg_catalog" in names.searched[1:] and definition_binder().is_built_in_function(*call.parts)
+    return len(found) + is_built_in > 1
 
 
 def _without_databases(text: str, names: Names) -> str | None:

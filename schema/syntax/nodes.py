@@ -118,12 +118,10 @@ class Operation(Expression):
 
     Attributes:
         name: what ``OPERATOR(...)`` holds: a schema and the symbol, or the stored name of a user-defined operator.
-        site: the number of this use in a `CallTrial`.
     """
 
     op: str
     name: tuple[str, ...] = field(default=(), kw_only=True)
-    site: int | None = field(default=None, kw_only=True)
 
 
 @lazy_dataclass(eq=False, repr=False)

@@ -6,11 +6,10 @@ The pattern operators bind after ``||``, so ``a ~ b || c`` matches against the c
 """
 
 from collections.abc import Iterator
-from contextvars import ContextVar
-from typing import Any, Final, NamedTuple
+from typing import Final
 
-from exdbsql.schema.lexer.stored_names import bare_name, stored_name
-from exdbsql.schema.lexer.tokens import OPERATOR_CHARACTERS, TokenKind, is_operator_symbol
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.tokens import OPERATOR_CHARACTERS, is_operator_symbol
 from exdbsql.schema.syntax import nodes, operands
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.reader import END, PARAMETER, STRING, Reader
@@ -50,35 +49,6 @@ _TRUTH: Final = {"true": True, "false": False, "unknown": None}
 NORMAL_FORMS: Final = ("nfc", "nfd", "nfkc", "nfkd")
 
 
-class CallTrial(NamedTuple):
-    """Finds the routines that DDL means. Meanwhile, ``OPERATOR(number symbol)`` reads like the symbol alone.
-
-    Attributes:
-        names: the `Names` of the session.
-        chosen: by number, the stored name of each user-defined operator that the binder has chosen.
-        functions: the same by the placeholder that a call has as its name, or "" if it has chosen none.
-        fields: by `field_key`, whether each ``row.name`` was the call of a function.
-    """
-
-    names: Any
-    chosen: dict[int, str]
-    functions: dict[str, str]
-    fields: dict[tuple[str, ...], set[bool]]
-
-    def placeholder(self, name: str) -> str:
-        """A new stored name, for which the binder searches the path of the session."""
-        self.functions[made := stored_name("", f"pg_call_{len(self.functions)}", name)] = ""
-        return made
-
-
-def field_key(row: Expression, name: str) -> tuple[str, ...]:
-    """What identifies ``row.name`` both in a statement and in its stored text."""
-    return (*getattr(row, "parts", ()), name)
-
-
-current_trial: Final[ContextVar[CallTrial | None]] = ContextVar("current_trial", default=None)
-
-
 def implied_operations(node: nodes.Node) -> Iterator[tuple[str, Expression, Expression]]:
     """The symbol and the operands of each operator that a keyword implies."""
     match node:
@@ -97,13 +67,6 @@ def implied_operations(node: nodes.Node) -> Iterator[tuple[str, Expression, Expr
             yield from (("=", operand, one.condition) for one in node.whens)
         case nodes.Call(name="nullif", args=[left, right]):
             yield "=", left, right
-
-
-def _numbered_symbol(reader: Reader) -> str | None:
-    """The token behind the number, if an operator of a trial comes next."""
-    if reader.key != "operator" or current_trial.get() is None or reader.peek() != "(":
-        return None
-    return reader.tokens[reader.at + 3].value if reader.tokens[reader.at + 2].kind is TokenKind.NUMBER else None
 
 
 @recursive
@@ -148,8 +111,6 @@ def next_precedence(reader: Reader) -> int:
     following = reader.peek()
     if key == "not":
         return level if following in (*_PREDICATES, "null", "~") else 0
-    if key == "operator" and (symbol := _numbered_symbol(reader)):
-        return _SYMBOLS.get(symbol, OTHER)
     if key in ("at", "similar", "operator"):
         return level if following == {"at": "time", "similar": "to", "operator": "("}[key] else 0
     return 0 if following in _AFTER_A_LABEL and key not in ("isnull", "notnull") else level
@@ -171,10 +132,8 @@ def _prefixed(reader: Reader) -> Expression:
         return nodes.Prefix(start, key, read_expression(reader, SIGN))
     is_operator = OPERATOR_CHARACTERS.issuperset(key) and key != "*" and _SYMBOLS.get(key, OTHER) in (MATCH, OTHER)
     if is_operator or (key == "operator" and reader.peek() == "("):
-        is_sign = _numbered_symbol(reader) in ("-", "+")
-        op, name, site = _read_operator(reader) if key == "operator" else (reader.take().value, (), None)
-        operand = read_expression(reader, SIGN) if is_sign else read_prefix_operand(reader)
-        return nodes.Prefix(start, op, operand, name=name, site=site)
+        op, name = _read_operator(reader) if key == "operator" else (reader.take().value, ())
+        return nodes.Prefix(start, op, read_prefix_operand(reader), name=name)
     return operands.read_operand(reader)
 
 
@@ -191,23 +150,21 @@ def read_operator_name(reader: Reader) -> str:
     return _read_operator(reader)[0]
 
 
-def _read_operator(reader: Reader) -> tuple[str, tuple[str, ...], int | None]:
+def _read_operator(reader: Reader) -> tuple[str, tuple[str, ...]]:
     """The fields of `nodes.Operation`."""
     if reader.key != "operator":
-        return _read_symbol(reader), (), None
-    is_numbered = _numbered_symbol(reader) is not None
+        return _read_symbol(reader), ()
     reader.expect("operator", "(")
-    site = int(reader.take().value) if is_numbered else None
     name = (reader.take().value,) if reader.is_name() else ()
     if name and is_operator_symbol(bare_name(name[0])) and reader.accept(")"):
-        return bare_name(name[0]), name, site
+        return bare_name(name[0]), name
     if name:
         reader.expect(".")
     if reader.key != PARAMETER and not OPERATOR_CHARACTERS.issuperset(reader.key):
         raise reader.error(expected="an operator")
     op = _read_symbol(reader)
     reader.expect(")")
-    return op, name and (*name, op), site
+    return op, name and (*name, op)
 
 
 def _read_symbol(reader: Reader) -> str:
@@ -223,17 +180,17 @@ def _read_symbol(reader: Reader) -> str:
 
 
 def _binary(reader: Reader, left: Expression, level: int) -> Expression:
-    start, (op, name, site) = reader.start, _read_operator(reader)
+    start, (op, name) = reader.start, _read_operator(reader)
     in_catalog = name[:1] == ("pg_catalog",)
     if reader.key in _QUANTIFIERS:
         node = _quantified(reader, start, op, left, in_catalog)
-        node.name, node.site = name, site
+        node.name = name
         return node
     right = read_expression(reader, level)
     if op == "<=>":
         reader.distances = None if reader.distances is None else reader.distances + 1
         return nodes.IsDistinct(start, left, right, True, is_symbol=True)
-    return nodes.Operator(start, op, left, right, in_catalog, name=name, site=site)
+    return nodes.Operator(start, op, left, right, in_catalog, name=name)
 
 
 def _quantified(reader: Reader, start: int, op: str, left: Expression, in_catalog: bool = False) -> nodes.Quantified:

@@ -10,7 +10,7 @@ from exdbsql.schema.syntax.nodes import Node
 N = TypeVar("N", bound=Node)
 
 
-_POSITIONS: Final = ("start", "end", "value_end", "is_parenthesized", "site")
+_POSITIONS: Final = ("start", "end", "value_end", "is_parenthesized")
 _SKIPPED: Final = (*_POSITIONS, "loose")
 _CONTENT: Final = {
     kind: tuple(field.name for field in fields(kind) if field.name not in _SKIPPED)

@@ -132,11 +132,8 @@ def with_zone(local: datetime) -> datetime:
 
 
 def in_utc(work: Callable[..., T], *arguments: Any) -> T:
-    """Call `work`, which binds or evaluates a stored definition, in UTC and with the default output formats.
-
-    The trial that records the spellings of a new definition's literals keeps the author's zone.
-    """
+    """Call `work`, which binds or evaluates a stored definition, in UTC and with the default output formats."""
     style = current.get()
-    if (style.zone is None and not style.iso_intervals and not style.escapes_bytes) or style.spellings is not None:
+    if style.zone is None and not style.iso_intervals and not style.escapes_bytes:
         return work(*arguments)
     return replace(style, zone=None, iso_intervals=False, escapes_bytes=False).run(work, *arguments)

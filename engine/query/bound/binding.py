@@ -52,9 +52,9 @@ def parsed_statements(stored: StoredText) -> list[ParsedStatement]:
     return [parse_statement(" " * offset + sql, in_routine=stored.place == "body") for sql, offset in pieces]
 
 
-def bind_text(stored: StoredText, dictionary: Dictionary) -> tuple[list[ParsedStatement], NameLog]:
-    """The statements of a text, and what their names mean. Raises the errors of binding."""
-    statements, log = parsed_statements(stored), NameLog()
+def bind_text(stored: StoredText, dictionary: Dictionary, log: NameLog) -> list[ParsedStatement]:
+    """The statements of a text. `log` receives what their names mean. Raises the errors of binding."""
+    statements = parsed_statements(stored)
     for parsed in statements:
         context = _context(parsed, dictionary, stored.owner if stored.place == "body" else None)
         context.name_log = log
@@ -62,7 +62,7 @@ def bind_text(stored: StoredText, dictionary: Dictionary) -> tuple[list[ParsedSt
             bound_parts(parsed.tree, context)
         else:
             _bind_expression(stored, selected(parsed), context)
-    return statements, log
+    return statements
 
 
 def _context(parsed: ParsedStatement, dictionary: Dictionary, routine: Routine | None) -> StatementContext:

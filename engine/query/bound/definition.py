@@ -27,6 +27,7 @@ from exdbsql.schema.model.search_path import STORED_PATH, Names, SearchPath
 from exdbsql.schema.model.stored_calls import Call, calls_in
 from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.parse import ParsedStatement
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.session_zone import in_utc
@@ -44,16 +45,24 @@ class BoundDefinition:
         nodes: those of all its statements, parents first.
     """
 
-    def __init__(self, stored: StoredText, dictionary: Dictionary) -> None:
+    def __init__(self, stored: StoredText, dictionary: Dictionary, author: Names | None = None) -> None:
         self.stored, self.dictionary = stored, dictionary
         self.text, self.offset = prefix_of(stored) + stored.text, len(prefix_of(stored))
         self.error: Error | None = None
+        logs: list[NameLog] = []  # One for the current rules, and one for each fallback.
+
+        def bind() -> list[ParsedStatement]:
+            logs.append(NameLog(author))
+            return bind_text(stored, dictionary, logs[-1])
+
         try:
-            statements, self.log = in_utc(bind_stored, bind_text, stored, dictionary)
+            statements, self.log = in_utc(bind_stored, bind), logs[-1]
         except Error as error:
             if isinstance(error, OperationalError):
                 raise  # A cancellation says nothing about the text.
-            statements, self.log, self.error = bind_stored(parsed_statements, stored), NameLog(), error
+            statements, self.error = bind_stored(parsed_statements, stored), error
+            # A new text keeps what was found before the error, so that its execution reaches the same error.
+            self.log = logs[0] if author else NameLog()
         self.roots = [selected(one) if self.offset else one.tree for one in statements]
         self.nodes = [node for root in self.roots for node in walk(root)]
 

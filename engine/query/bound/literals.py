@@ -1,33 +1,30 @@
-"""Rewrites the strings of a DDL statement whose values depend on the session of its author.
+"""Fixes the values of the strings in a new definition that depend on the session of its author.
 
-Dates and times get the form of ISO 8601, and the names of objects get a cast such as ``::regclass``. Only the binder
-knows the type of a string, so the definitions of a statement that has a candidate are bound on trial.
+Dates and times get the form of ISO 8601. The names of objects become stored names with a cast such as ``::regclass``.
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterator
 from contextlib import suppress
 from contextvars import Context
 from dataclasses import replace
 from datetime import UTC
-from functools import partial
 from typing import Final
 
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.library.array_values import map_array
-from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.schema import sqlstate
-from exdbsql.schema.changes.uses import new_texts
-from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.ddl.resolution import resolved_ddl
+from exdbsql.schema.ddl.resolution import resolved_expression
 from exdbsql.schema.errors import DataError, Error
 from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES, quote_text, split_identifiers
-from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
-from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.references import replaced
+from exdbsql.schema.lexer.tokens import TokenKind, scan
+from exdbsql.schema.model.references import Edits, string_elements
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.spans import Span
 from exdbsql.schema.types.sql_types import TEXT, TIME, TIMESTAMPTZ, SqlType, array_of
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.array_text import parse_array
@@ -36,48 +33,72 @@ from exdbsql.schema.versioning.startup import in_startup_schema
 _ELEMENT: Final = re.compile(r'[^\[\](){},"\\]+')
 
 
-def with_iso_dates(text: str, dictionary: Dictionary) -> str:
-    """`text`, a DDL statement with stored names, with its dates read under the DateStyle and the time zone in force.
-
-    Raises:
-        DataError: a date is not valid under that style. Other errors are left to the execution of the statement.
-    """
-    tokens, style = list(scan(text)), date_style.current.get()
-    if not in_startup_schema() and any(one.is_word("function", "procedure", "trigger") for one in tokens[:5]):
-        style = replace(style, zone=style.zone or UTC)  # Code is bound in the zone of its caller.
-    trial = _marked(one for one in tokens if one.kind is TokenKind.STRING and _may_be_date(one.value, style))
-    if not trial:
-        return text
-    spellings: dict[str, str] = {}
-    try:
-        kinds = replace(style, spellings=spellings).run(
-            _string_types, _with_strings(text, trial), dictionary, not in_startup_schema()
-        )
-    except Error as error:
-        if error.sqlstate in (sqlstate.INVALID_DATETIME_FORMAT, sqlstate.DATETIME_FIELD_OVERFLOW):
-            raise
-        kinds = {}
-    for value in trial.values():
-        if value in kinds and (value in spellings or kinds[value].is_array or not in_startup_schema()):
-            spellings.pop(value, None)  # An element of another string may be equal to it.
-            spellings |= _spelling(value, kinds[value], style)
-    return _with_strings(text, {token: spellings[value] for token, value in trial.items() if value in spellings})
+def may_depend_on_session(new: StoredText, author: Names) -> bool:
+    """Whether a text has a string that would need an edit under some type."""
+    strings = (one.value for one in scan(new.text) if one.kind is TokenKind.STRING)
+    return any(_may_be_date(one, _style_for(new)) or _names_object(one, author) for one in strings)
 
 
-def _spelling(text: str, kind: SqlType, style: date_style.DateStyle) -> dict[str, str]:
+def name_edits(bound: BoundDefinition, author: Names) -> Edits:
+    """The constant for each string that names an object. `resolved_ddl` has found those that the syntax marks."""
+    marked = {one.operand.start for one in bound.all(syntax.Cast)}
+    marked.update(arg.start for one in bound.all(syntax.Call) if one.name == "nextval" for arg in one.args)
+    return {
+        (start, end): resolved_expression(f"{bound.text[start:end]}::{kind.name} ", author)
+        for node, kind, (start, end) in _typed_strings(bound)
+        if (kind.element or kind).is_oid_alias and start not in marked and _names_object(node.value, author)
+    }
+
+
+def date_edits(bound: BoundDefinition) -> Edits:
+    """The ISO spelling of each string with dates that needs one. Raises DataError if the binder could not read one."""
+    if bound.error and bound.error.sqlstate in (sqlstate.INVALID_DATETIME_FORMAT, sqlstate.DATETIME_FIELD_OVERFLOW):
+        raise bound.error
+    style = _style_for(bound.stored)
+    return {
+        span: quote_text(spelling)
+        for node, kind, span in _typed_strings(bound)
+        if _may_be_date(node.value, style) and not (in_startup_schema() and _was_kept(bound, node, kind))
+        if (spelling := _iso_spelling(node.value, kind, style))
+    }
+
+
+def _typed_strings(bound: BoundDefinition) -> Iterator[tuple[syntax.String, SqlType, Span]]:
+    for node in bound.all(syntax.String):
+        if node.start in bound.log.constants:
+            yield node, bound.log.constants[node.start], (node.start, bound.token(node.start).end)
+
+
+def _style_for(new: StoredText) -> date_style.DateStyle:
+    """Code is bound in the zone of its caller, so its constants need an offset even in UTC."""
+    style = date_style.current.get()
+    return replace(style, zone=style.zone or UTC) if isinstance(new.owner, Routine | Trigger) else style
+
+
+def _was_kept(bound: BoundDefinition, node: syntax.String, kind: SqlType) -> bool:
+    """Whether release 0.3.0 stored a date as written: in code, in a row, or among only strings in a cast ARRAY."""
+    arrays = (one.operand for one in bound.all(syntax.Cast) if isinstance(one.operand, syntax.Array))
+    plain = (
+        one for one in arrays if all(isinstance(e, syntax.String | syntax.Array | syntax.Null) for e in one.elements)
+    )
+    is_listed = any(node in string_elements(one) for one in plain)
+    return is_listed or kind.is_composite or isinstance(bound.stored.owner, Routine | Trigger)
+
+
+def _iso_spelling(text: str, kind: SqlType, style: date_style.DateStyle) -> str | None:
     """The new text of a value, if it has a date that needs one."""
     found: dict[str, str] = {}
     with suppress(Error):  # The names of objects need a session.
         value, texts = replace(style, spellings=found).run(kind.parse, text), array_of(TEXT)
         if found and (kind.element or kind).is_composite:
-            found[text] = date_style.DEFAULT.run(kind.format, value)
-        elif found and kind.is_array:
-            found[text] = texts.format(map_array(texts.parse(text), lambda one: found.get(one, one)))
-    return {text: found[text]} if text in found else {}
+            return date_style.DEFAULT.run(kind.format, value)
+        if found and kind.is_array:
+            return texts.format(map_array(texts.parse(text), lambda one: found.get(one, one)))
+    return found.get(text)
 
 
 def may_have_styled_dates(text: str) -> bool:
-    """Whether `with_iso_dates` might change a statement of this script."""
+    """Whether `date_edits` might change a date in this script."""
     return any(one.kind is TokenKind.STRING and _may_be_date(one.value, date_style.current.get()) for one in scan(text))
 
 
@@ -95,27 +116,6 @@ def _may_be_date(value: str, style: date_style.DateStyle) -> bool:
     return bool(spellings)
 
 
-def with_name_casts(text: str, names: Names) -> str:
-    """`text`, a DDL statement, with casts for the strings that name objects. Errors are left to its execution."""
-    quoted = text.replace("''", "\0").split("'")[1:-1]  # This is cheaper than the tokens.
-    tokens = list(scan(text)) if any(_names_object(one.replace("\0", "'"), names) for one in quoted) else []
-    candidates = (
-        token
-        for before, token, after in zip(tokens, tokens[2:], [*tokens[3:], *tokens[:1]], strict=False)
-        if token.kind is TokenKind.STRING
-        and not (after.is_symbol("::") or after.is_word("as") or before.is_word("nextval"))
-        and _names_object(token.value, names)
-    )
-    trial = {token: token.value + " " * number for number, token in enumerate(candidates, 1)}
-    with suppress(Error):
-        kinds = _string_types(resolved_ddl(_with_strings(text, trial), names)[0], names.dictionary) if trial else {}
-        found = ((token.end, kinds.get(value, TEXT)) for token, value in trial.items())
-        return replaced(
-            text, {(at, at): f"::{kind.name} " for at, kind in found if (kind.element or kind).is_oid_alias}
-        )
-    return text
-
-
 def _names_object(value: str, names: Names) -> bool:
     if value.startswith("{"):
         with suppress(Error):
@@ -131,31 +131,3 @@ def _names_object(value: str, names: Names) -> bool:
         return bool(names.routines(parts)) or names.has_schema(".".join(parts))
     except Error:
         return False
-
-
-def _marked(tokens: Iterable[Token]) -> dict[Token, str]:
-    """A distinct value for each string. Trailing spaces tell equal ones apart, because their types may differ."""
-    found: dict[str, Token] = {}
-    for token in tokens:
-        value = token.value
-        while value in found:
-            value += " "
-        found[value] = token
-    return {token: value for value, token in found.items()}
-
-
-def _with_strings(text: str, values: Mapping[Token, str]) -> str:
-    return replaced(text, {(token.start, token.end): quote_text(value) for token, value in values.items()})
-
-
-def _string_types(text: str, dictionary: Dictionary, with_code: bool = True) -> dict[str, SqlType]:
-    """The type of each string in the new definitions of a statement."""
-    kinds: dict[str, SqlType] = {}
-    for statement in parse_ddl(text, dictionary.all_types):
-        for stored, seen in new_texts(statement, dictionary):
-            if with_code or not isinstance(stored.owner, Routine | Trigger):
-                bound = deeply(partial(BoundDefinition, stored, seen))
-                if bound.error is not None:
-                    raise bound.error
-                kinds |= {bound.token(start).value: kind for start, kind in bound.log.constants.items()}
-    return kinds

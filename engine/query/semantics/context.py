@@ -163,6 +163,11 @@ class StatementContext:
         return self.variables is not None and (self.session_names or self.names).path.is_stored
 
     @property
+    def call_names(self) -> Names:
+        """The names in which functions and operators are looked up. A new definition has yet to name them exactly."""
+        return (self.name_log and self.name_log.author) or self.names
+
+    @property
     def catalog_names(self) -> Names:
         """The names with which the catalog functions read and print the names of objects."""
         if not self.owner:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.schema.bound.refs import Ref
 from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType
@@ -51,12 +52,14 @@ class NameLog:
     """The meaning of nodes, by their offsets.
 
     Attributes:
+        author: for a new definition, the names of the session that creates it.
         joins: both sides of each column that a join merges.
         sources: the relation of each item of FROM, and of the target of a change.
         rows: the relation that a qualifier or a whole row names.
         labels: the name of each select item without a label.
         arguments: the position of the routine's argument that a name means.
         calls: the routine, and the declared type for each argument.
+        field_calls: the routine of each ``row.name`` that is a call.
         constants: the type as which a string is read.
         constructors: the composite type to which a ROW is converted.
         keys: the primary keys that let GROUP BY omit columns.
@@ -64,6 +67,7 @@ class NameLog:
         inserted: the width of each row or query that is inserted without a list of columns.
     """
 
+    author: Names | None = None
     columns: dict[int, Referent] = field(default_factory=dict)
     stars: dict[int, list[Referent]] = field(default_factory=dict)
     joins: dict[int, list[Referent]] = field(default_factory=dict)
@@ -72,6 +76,7 @@ class NameLog:
     labels: dict[int, str] = field(default_factory=dict)
     arguments: dict[int, Any] = field(default_factory=dict)
     calls: dict[int, tuple[Routine, list[str]]] = field(default_factory=dict)
+    field_calls: dict[int, Routine] = field(default_factory=dict)
     constants: dict[int, SqlType] = field(default_factory=dict)
     constructors: dict[int, str] = field(default_factory=dict)
     keys: set[str] = field(default_factory=set)

@@ -4,7 +4,7 @@ from dataclasses import replace
 from functools import partial
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
-from exdbsql.engine.query.bound.literals import with_iso_dates
+from exdbsql.engine.query.bound.creation import with_bound_definitions
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.declarations import stored_system_relation
@@ -12,7 +12,9 @@ from exdbsql.schema.ddl.like import plain_statements
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, EXCLUSIVE
-from exdbsql.schema.model.ddl_statements import CreateTableLike
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.ddl_statements import CreateTable, CreateTableLike
+from exdbsql.schema.model.stored_texts import texts_of
 from exdbsql.schema.model.table import Column, Table, TableKind
 from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.sql_types import TEXT, SqlType
@@ -62,11 +64,13 @@ def _create(
         return
     # The session of an old snapshot may know a table without its newer NOT NULL constraints.
     sources = {name: (one.id and transaction.dictionary.table_by_id(one.id)) or one for name, one in sources.items()}
+    copied = {(bare_name(one.member), one.text) for table in sources.values() for one in texts_of("tables", table)}
     mark = transaction.savepoint()
     try:
         for text in plain_statements(statement, sources, transaction.dictionary, lambda: transaction.dictionary):
-            text = with_iso_dates(text, transaction.dictionary)
             (made,) = parse_ddl(text, transaction.dictionary.all_types)
+            if isinstance(made, CreateTable):
+                made = with_bound_definitions(made, session.names, copied)
             transaction.execute_ddl(replace(made, role=session.settings.current_user))
     except BaseException:
         transaction.rollback_to(mark)

@@ -9,7 +9,7 @@ from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.syntax.materialized_view_syntax import Materialize
 from exdbsql.engine.ddl.truncation import delete_each_row
 from exdbsql.engine.mvcc.base.versions import Row
-from exdbsql.engine.query.bound.literals import with_iso_dates, with_name_casts
+from exdbsql.engine.query.bound.creation import with_bound_definitions
 from exdbsql.engine.query.catalog.view_text import column_positions
 from exdbsql.engine.query.functions.conversions import is_padded, unpadded_rows
 from exdbsql.engine.query.functions.output_forms import with_names_of_oids
@@ -88,9 +88,8 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
         for name, kind, column in zip(names, types, columns, strict=True)
     )
     view = f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {query}"
-    resolved, _ = resolved_ddl(view if in_startup_schema() else with_name_casts(view, session.names), session.names)
-    resolved = resolved if in_startup_schema() else with_iso_dates(resolved, session.dictionary)
-    (made,) = parse_ddl(resolved, session.dictionary.all_types)
+    (made,) = parse_ddl(resolved_ddl(view, session.names)[0], session.dictionary.all_types)
+    made = with_bound_definitions(made, session.names, keeps_strings=in_startup_schema())  # Release 0.3.0 kept them.
     assert isinstance(made, CreateView)
     name, storage = quote_name(session.names.new(statement.name)), storage_clause(statement.storage)
     return f"CREATE MATERIALIZED VIEW {name} ({parts}){storage} AS {made.view.query}"

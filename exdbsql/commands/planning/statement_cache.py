@@ -23,7 +23,7 @@ from exdbsql.common.result import ColumnInfo, Parameters, Row, Shape
 from exdbsql.common.statement_arguments import check_text
 from exdbsql.engine.mvcc.base.generated_code import define
 from exdbsql.engine.mvcc.tables.catalog import Catalog
-from exdbsql.engine.query.bound.literals import with_iso_dates, with_name_casts
+from exdbsql.engine.query.bound.creation import with_bound_definitions
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
 from exdbsql.engine.query.functions.output_forms import with_output_forms
 from exdbsql.engine.query.functions.user_functions import UserFunctions
@@ -525,11 +525,8 @@ def read_refused(sql: str, error: ProgrammingError | NotSupportedError) -> Contr
 
 def _read_ddl(sql: str, dictionary: Dictionary, path: SearchPath) -> DdlText:
     names = Names(dictionary, path)
-    resolved, statement = resolved_ddl(with_name_casts(sql, names), names)
-    sql = with_iso_dates(resolved, dictionary)
-    if statement is not None and sql == resolved:
-        return DdlText(sql, statement)
-    statements: Sequence[DdlStatement] = parse_ddl(sql, dictionary.all_types)
+    sql, statement = resolved_ddl(sql, names)
+    statements = parse_ddl(sql, dictionary.all_types) if statement is None else [statement]
     if len(statements) != 1:
         raise ProgrammingError(
             "more than one statement",
@@ -537,4 +534,4 @@ def _read_ddl(sql: str, dictionary: Dictionary, path: SearchPath) -> DdlText:
             hint="execute each statement separately",
             statement=sql,
         )
-    return DdlText(sql, statements[0])
+    return DdlText(sql, with_bound_definitions(statements[0], names))

@@ -30,7 +30,6 @@ from exdbsql.schema.extensions.manifests import install_hint, listing
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import SYSTEM_SCHEMAS, TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.syntax.operators import current_trial, field_key
 from exdbsql.schema.syntax.sql_json import SQL_JSON_NAMES, is_sql_json
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.type_names import names_folder_type, unreserved_folder
@@ -156,26 +155,24 @@ def field(binder: ExpressionBinder, node: syntax.Field) -> Expr:
     """``(value).name``, which may be the call of a routine."""
     if node.name is None or not binder.context.dictionary.routines:
         return records.field(binder, node)
-    return or_function(binder, lambda: records.field(binder, node), node.name, node.operand)
+    call = syntax.Call(node.operand.start, node.name, [node.operand])
+    return or_function(binder, node, lambda: records.field(binder, node), call)
 
 
-def or_function(binder: ExpressionBinder, bind_field: Callable[[], Expr], name: str, row: syntax.Expression) -> Expr:
-    """The field of a row, or else the call of the routine of that name with the row."""
-    trial = current_trial.get()
-    outcomes = trial.fields.setdefault(field_key(row, name), set()) if trial else set()
+def or_function(binder: ExpressionBinder, node: syntax.Node, bind_field: Callable[[], Expr], call: syntax.Call) -> Expr:
+    """The field of a row, or else the `call` of the routine of that name with the row."""
+    context = binder.context
     try:
-        value = bind_field()
+        return bind_field()
     except ProgrammingError as error:
         is_missing = error.sqlstate in (sqlstate.UNDEFINED_COLUMN, sqlstate.WRONG_OBJECT_TYPE)
-        name = trial.placeholder(name) if trial else name
-        if is_missing and routine_lookup.visible_routines(binder.context.names, None, name):
+        if is_missing and routine_lookup.visible_routines(context.call_names, None, call.name):
             with suppress(ProgrammingError):
-                value = bind(binder, syntax.Call(row.start, name, [row]))
-                outcomes.add(True)
+                value = bind(binder, call)
+                if context.name_log is not None and call in context.called:
+                    context.name_log.field_calls[node.start] = context.called[call]
                 return value
         raise
-    outcomes.add(False)
-    return value
 
 
 def identified(context: StatementContext, node: syntax.Call) -> syntax.Call:

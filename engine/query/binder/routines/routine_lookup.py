@@ -21,7 +21,6 @@ from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.routines import Argument, Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.syntax.operators import CallTrial, current_trial
 from exdbsql.schema.types.sql_types import SqlType, array_of
 
 if TYPE_CHECKING:
@@ -38,16 +37,9 @@ class Match(NamedTuple):
 
 def visible_routines(names: Names, schema: str | None, name: str) -> list[tuple[int, Routine]]:
     """The routines of a name, each with the position of its schema in the search path."""
-    if trial := _trial_of(name):
-        names, name = trial.names, bare_name(name)
     stored = names.candidates((name,) if schema is None else (schema, name))
     known = names.dictionary.routines
     return [(rank, one) for rank, key in enumerate(stored) for one in known.get(key, ()) if one.operation is None]
-
-
-def _trial_of(name: str) -> CallTrial | None:
-    trial = current_trial.get()
-    return trial if trial and name in trial.functions else None
 
 
 def parameters_of(routine: Routine, *, with_outputs: bool) -> Sequence[Argument]:
@@ -70,7 +62,7 @@ def find(binder: ExpressionBinder, node: syntax.Call, *, is_built_in: bool, is_c
         is_call: whether the statement is CALL.
     """
     context = binder.context
-    routines = visible_routines(context.names, node.schema, node.name)
+    routines = visible_routines(context.call_names, node.schema, node.name)
     if not routines and not is_call:
         return None
     by_name(context, node)
@@ -84,8 +76,6 @@ def find(binder: ExpressionBinder, node: syntax.Call, *, is_built_in: bool, is_c
             candidates.append(overloads.candidate(routine, rank, declared, *arranged))
     found = overloads.best(context.dictionary, candidates, [domain_of(binder, arg) or arg.type for arg in args])
     if len(found) == 1 and found[0].routine is not None:
-        if trial := _trial_of(node.name):
-            trial.functions[node.name] = found[0].routine.name
         return Match(found[0].routine, found[0], args)
     if is_built_in and (not found or any(one.routine is None for one in found)):
         return None
@@ -106,7 +96,7 @@ def domain_of(binder: ExpressionBinder, arg: Expr) -> SqlType | None:
 
 
 def _built_in_candidates(context: StatementContext, node: syntax.Call) -> Iterator[Candidate]:
-    names = (_trial_of(node.name) or context).names
+    names = context.call_names
     searched, count, name = names.searched, len(node.args), bare_name(node.name)
     rank = searched.index("pg_catalog") if "pg_catalog" in searched else -1
     for folder, types, is_variadic in _built_in_signatures(name):
@@ -159,6 +149,6 @@ def _no_match(
     advice = "You might need to add explicit type casts."
     if is_ambiguous:
         hint = f"Could not choose a best candidate {kind}. {advice}"
-        return context.error(node, f"{kind} {signature(node, args)} is not unique", "42725", hint)
+        return context.error(node, f"{kind} {signature(node, args)} is not unique", sqlstate.AMBIGUOUS_FUNCTION, hint)
     hint = f"No {kind} matches the given name and argument types. {advice}"
     return context.error(node, f"{kind} {signature(node, args)} does not exist", sqlstate.UNDEFINED_FUNCTION, hint)

@@ -22,7 +22,7 @@ from exdbsql.schema.model.routine_lookup import support_functions
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names, note_names
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.syntax.operators import current_trial, implied_operations
+from exdbsql.schema.syntax.operators import implied_operations
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import is_polymorphic
 from exdbsql.schema.types.sql_types import SqlType
@@ -32,8 +32,7 @@ if TYPE_CHECKING:
 
 
 def _names(binder: ExpressionBinder, node: syntax.Operation) -> Names:
-    trial = current_trial.get()
-    return binder.context.names if trial is None or node.site is None else trial.names
+    return binder.context.names if len(node.name) == 1 else binder.context.call_names
 
 
 def may_apply(binder: ExpressionBinder, node: syntax.Operation) -> bool:
@@ -54,7 +53,9 @@ def find(binder: ExpressionBinder, node: syntax.Operation, *args: Expr) -> Candi
     if len(found) > 1:
         types = ["unknown" if arg.type is None else str(arg.type.unconstrained) for arg in args]
         message = f"operator is not unique: {' '.join([*types[:-1], node.op, types[-1]])}"
-        raise binder.context.error(node, message, "42725", "You might need to add explicit type casts.")
+        raise binder.context.error(
+            node, message, sqlstate.AMBIGUOUS_FUNCTION, "You might need to add explicit type casts."
+        )
     return found[0]
 
 
@@ -105,8 +106,6 @@ def applied(binder: ExpressionBinder, node: syntax.Operation, *args: Expr) -> Ex
     context.called[node] = operator
     if context.name_log is not None:
         context.name_log.calls[node.start] = operator, [one.type for one in operator.inputs]
-    if (trial := current_trial.get()) is not None and node.site is not None:
-        trial.chosen[node.site] = operator.name
     if node.name and not context.names.path.is_stored:
         context.requirements.append(Requirement(schema_key(operator.name), "USAGE", ""))
     name = operator.operation.function
@@ -143,8 +142,7 @@ def _refuse_implied(binder: ExpressionBinder, node: syntax.Expression) -> None:
 
 def _names_with(binder: ExpressionBinder, symbol: str) -> Names | None:
     """The names in which an implied operator is looked up, if they have a user-defined one."""
-    trial = current_trial.get()
-    names: Names = binder.context.names if trial is None else trial.names
+    names = binder.context.call_names
     return names if names.path.finds_operators and names.has_operators and names.operators((symbol,)) else None
 
 

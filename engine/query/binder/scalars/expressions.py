@@ -152,8 +152,8 @@ class ExpressionBinder:
         if node.parts[-1] == "tableoid":
             return table_oid(self.scope, node)
         if len(node.parts) > 1 and self.context.dictionary.routines:
-            row = syntax.Star(node.start, node.parts[:-1], node.end)
-            return calls.or_function(self, lambda: self.scope.resolve(node), node.parts[-1], row)
+            call = syntax.Call(node.start, node.parts[-1], [syntax.Star(node.start, node.parts[:-1], node.end)])
+            return calls.or_function(self, node, lambda: self.scope.resolve(node), call)
         return self.scope.resolve(node)
 
     def literal(self, node: syntax.String | syntax.Number) -> Expr:
