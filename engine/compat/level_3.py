@@ -1,11 +1,17 @@
 """Finds the definitions that a node of level 3 cannot read or applies differently. DDL that makes one needs level 4."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Final
 
 from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.changed_objects import changed_tables
+from exdbsql.schema.model.parts import changed_entries, parts_of
+from exdbsql.schema.model.stored_calls import trees
+from exdbsql.schema.model.stored_texts import texts_of
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.syntax import nodes
+from exdbsql.schema.syntax.tree import children, walk
 
 _TABLE_FORMS: Final[dict[str, Callable[[Table], bool]]] = {
     "the strict_conflicts parameter of a table": lambda table: table.strict_conflicts,
@@ -17,11 +23,32 @@ _TABLE_FORMS: Final[dict[str, Callable[[Table], bool]]] = {
 
 
 def level_4_forms(catalog: PrivateCatalog) -> list[str]:
-    """Describe each form that needs level 4 in the tables that DDL has created or changed."""
+    """Describe each form that needs level 4 in the objects that DDL has created or changed."""
     tables = [new for _, new in changed_tables(catalog.base, catalog.dictionary) if new is not None]
     forms = [form for form, is_in in _TABLE_FORMS.items() if any(map(is_in, tables))]
     if any(source.scale is not None for table in catalog.altered.values() for source in table.mapping.sources):
         forms.append("a change to numeric in a LOCAL or DISTRIBUTED table")
     if catalog.dictionary.access.admissions:
         forms.append("a confined site")
+    for part, _, _, new in changed_entries(parts_of(catalog.base), parts_of(catalog.dictionary)):
+        forms += [form for one in (texts_of(part, new) if new else ()) for form in _text_forms(one.text)]
     return forms
+
+
+def _text_forms(text: str) -> Iterator[str]:
+    for node in (node for _, tree in trees(text) for node in walk(tree)):
+        if isinstance(node, nodes.Call) and node.overload:
+            yield f"an overload that would take over a stored call of {bare_name(node.name)}"
+        elif isinstance(node, nodes.Statement | nodes.Join):
+            names = list(_table_names(node))
+            if len(set(names)) < len(names):
+                yield "a definition that joins two relations of one name without an alias"
+
+
+def _table_names(node: nodes.Node) -> Iterator[str]:
+    """The names that the tables of a statement or a join bring into its scope."""
+    for item in children(node):
+        if isinstance(item, nodes.TableRef) and item.alias is None:
+            yield bare_name(item.parts[-1])
+        elif isinstance(item, nodes.Join) and item.alias is None:
+            yield from _table_names(item)

@@ -26,7 +26,6 @@ from exdbsql.schema.changes.uses import Use, described, described_object, terms_
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.dependencies import routine_constant_term
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
 from exdbsql.schema.model.routine_types import user_type_name
@@ -102,10 +101,9 @@ def with_changes_followed(before: Dictionary, made: Dictionary, changes: Changes
 def candidates(before: Dictionary, changes: Changes) -> set[Entry]:
     """The entries with a text that may need another spelling."""
     terms = [term for ref in changes.renamed for term in terms_for(ref)]
-    terms += [
-        routine_constant_term(bare_name(name)) for one in terms for name in before.structure.keys(one, "routines")
-    ]
-    terms += [term for name in changes.overloaded for term in terms_for(Ref("routine", name))]
+    # A regprocedure constant and the ID of an overload depend on the names of the routine's types.
+    routines = changes.overloaded.union(*(before.structure.keys(one, "routines") for one in terms))
+    terms += [term for name in routines for term in terms_for(Ref("routine", name))]
     terms += [("columns", name) for name in changes.constrained]
     found = {one for one in before.dependents(*terms) if one[0] != "indexes"}
     found.update(("indexes", name) for term in terms for name in before.references.keys(term, "indexes"))

@@ -73,6 +73,7 @@ def create_routine(dictionary: Dictionary, statement: ddl.CreateRoutine) -> Dict
         access.require_owner(role, old.key)
         _refuse_constructor(old)
         check_replacement(old, routine)
+        routine = routine if routine.inputs == old.inputs else _with_former_calls(dictionary, routine)
         return with_routines(dictionary, {old: replace(routine, comment=old.comment)})
     if (acl := new_acl(access, routine.key, role)) != INITIAL_ACCESS.acl(routine.key):
         access = replace(access, objects=access.objects.set(routine.key, acl))
@@ -87,7 +88,9 @@ def _with_former_calls(dictionary: Dictionary, routine: Routine) -> Routine:
         if in_startup_schema() or all(call.stored(database_of(text)) != routine.name for call in calls_in(text.text)):
             return text.text
         bound, changes = definition_binder().bind(text, dictionary), Changes(overloaded={routine.name})
-        return text.text if bound.error else definition_binder().explicit(bound, changes, dictionary)
+        overloads = (*dictionary.routines.get(routine.name, ()), routine)
+        after = replace(dictionary, routines=dictionary.routines.set(routine.name, overloads))
+        return text.text if bound.error else definition_binder().explicit(bound, changes, after)
 
     return cast(Routine, with_texts("routines", (routine,), rewrite)[0])
 

@@ -6,7 +6,9 @@ stored expressions contain stored names as quoted identifiers, so they do not de
 Temporary objects are in the schema pg_temp of the default database, whatever the database of their session.
 """
 
+import re
 from typing import Final
+from zlib import crc32
 
 from exdbsql.schema.errors import STORED_PREFIX
 
@@ -15,6 +17,9 @@ PUBLIC_SCHEMA: Final = "public"
 TEMPORARY_SCHEMA: Final = "pg_temp"
 SYSTEM_SCHEMAS: Final = ("pg_catalog", "information_schema")
 _TEMPORARY_PREFIX: Final = SEPARATOR.join(("", "", TEMPORARY_SCHEMA, ""))
+QUERY_OF: Final = "pg_query_of"
+"""The qualifier by which REFRESH reads the query of a materialized view, and not its rows."""
+OVERLOAD_ID: Final = re.compile(r"pg_overload_\d+")
 
 
 def stored_name(database: str, schema: str, name: str) -> str:
@@ -66,3 +71,8 @@ def without_prefixes(message: str) -> str:
 def in_schema(schema: str, name: str) -> str:
     """The stored name that an object has after a move to a schema."""
     return stored_name(split_name(schema)[0], bare_name(schema), bare_name(name))
+
+
+def overload_id(signature: str) -> str:
+    """The qualifier that selects one routine of a stored name where no casts can. Stored texts contain it."""
+    return f"pg_overload_{crc32(signature.encode())}"

@@ -15,6 +15,7 @@ from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.extensions.manifests import Manifest
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.lexer.stored_names import (
+    OVERLOAD_ID,
     PUBLIC_SCHEMA,
     SEPARATOR,
     SYSTEM_SCHEMAS,
@@ -30,7 +31,7 @@ from exdbsql.schema.lexer.tokens import TokenKind, tokenize
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.extensions import providers
-from exdbsql.schema.model.references import Reference
+from exdbsql.schema.model.references import Reference, replaced
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import relation_of, row_type, row_type_name, system_table
 from exdbsql.schema.types.composite_types import composite_type
@@ -356,6 +357,9 @@ class Names:
             stored = found[2].replace('""', '"')
             return found[1].upper() + shown_operator(stored) if stored in known.routines else found[0]
 
+        tokens = tokenize(text) if OVERLOAD_ID.search(text) else ()
+        ids = (one for one in tokens if one.kind is TokenKind.WORD and OVERLOAD_ID.fullmatch(one.value))
+        text = replaced(text, {(one.start, one.end): PUBLIC_SCHEMA for one in ids if text.startswith(".", one.end)})
         text = _STORED_OPERATOR.sub(show_operator, text) if self.has_operators else text
         return with_shown_members(_QUOTED_STORED.sub(show, text), self)
 

@@ -26,6 +26,7 @@ class Call(NamedTuple):
     end: int
     arguments: int
     is_operator: bool = False
+    names_overload: bool = False
 
     def stored(self, database: str) -> str:
         """The stored name that a call in a stored text means."""
@@ -82,7 +83,8 @@ def calls_in(text: str) -> tuple[Call, ...]:
             tokens = islice(scan(text, offset + node.start), 6)
             name = list(takewhile(lambda token: not token.is_symbol("("), tokens))[::2]
             if name and name[-1].value == node.name and not node.is_sql_form and node.schema not in SYSTEM_SCHEMAS:
-                found.append(Call(tuple(one.value for one in name), name[0].start, name[-1].end, len(node.args)))
+                parts = tuple(filter(None, (node.database, node.schema, node.name)))
+                found.append(Call(parts, name[0].start, name[-1].end, len(node.args), False, bool(node.overload)))
         for one in walk(tree) if '"' in text else ():
             if isinstance(one, nodes.Operation) and len(one.name) == 1:
                 *_, last = islice(scan(text, offset + one.start), 4)

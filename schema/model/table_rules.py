@@ -10,7 +10,7 @@ from typing import Any, Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import check_name, combined_name, did_you_mean
-from exdbsql.schema.lexer.stored_names import SEPARATOR, bare_name, sibling_name
+from exdbsql.schema.lexer.stored_names import OVERLOAD_ID, SEPARATOR, bare_name, sibling_name
 from exdbsql.schema.model.conflict_policy import NO_POLICY, not_distributed
 from exdbsql.schema.model.counters import check_counters, refuse_counters
 from exdbsql.schema.model.expressions import called_function, check_expression, referenced_columns
@@ -158,7 +158,9 @@ def _part_name(column: IndexColumn) -> str:
     """What a part of an index gives to its chosen name: the column, the function that is called, or ``expr``."""
     if column.expression is None:
         return column.name
-    is_stored = SEPARATOR in column.expression or is_member_call(column.expression)
+    is_stored = (
+        SEPARATOR in column.expression or is_member_call(column.expression) or OVERLOAD_ID.match(column.expression)
+    )
     root = next(trees(column.expression))[1] if is_stored else None
     return bare_name(root.name) if isinstance(root, nodes.Call) else called_function(column.expression) or "expr"
 

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Final
 
 from exdbsql.schema.lexer.identifiers import FUNCTION_NAME_WORDS, RESERVED_WORDS
+from exdbsql.schema.lexer.stored_names import OVERLOAD_ID, PUBLIC_SCHEMA
 from exdbsql.schema.syntax import nodes, operands, operators, queries, sql_json
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.reader import STRING, Reader
@@ -18,6 +19,8 @@ def read_call(reader: Reader, start: int, parts: list[str]) -> nodes.Call:
         raise reader.error(f"improper qualified name (too many dotted names): {'.'.join(parts)}")
     *_, database, schema = None, None, *parts[:-1]
     call = nodes.Call(start, parts[-1], [], schema, database=database)
+    if schema and OVERLOAD_ID.fullmatch(schema):
+        call.schema, call.overload = PUBLIC_SCHEMA, schema
     reader.expect("(")
     if reader.accept("*"):
         call.is_star = True

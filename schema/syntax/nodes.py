@@ -437,6 +437,7 @@ class Call(Expression):
         is_variadic: VARIADIC stands before the last argument.
         order: the ORDER BY among the arguments, or with `is_within_group` that of WITHIN GROUP.
         json: the clauses of an SQL/JSON function, unless it is written like an ordinary call.
+        overload: the `overload_id` of the only routine that a stored call may mean.
     """
 
     name: str
@@ -452,6 +453,7 @@ class Call(Expression):
     over: Window | None = None
     database: str | None = None
     json: JsonClauses | None = None
+    overload: str | None = None
 
 
 @lazy_dataclass(eq=False, repr=False)

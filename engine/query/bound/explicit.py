@@ -5,8 +5,9 @@ from collections.abc import Container, Iterator
 from exdbsql.engine.query.bound.binding import column_names
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.fixed_columns import as_subquery, fixed_targets, joined_items
-from exdbsql.engine.query.bound.printer import dotted, keep_labels
+from exdbsql.engine.query.bound.printer import dotted, keep_labels, overload_name
 from exdbsql.engine.query.semantics.name_log import Referent
+from exdbsql.engine.query.semantics.overloads import arrangement
 from exdbsql.schema.bound.changes import Changes
 from exdbsql.schema.lexer.identifiers import quote_name, quote_names
 from exdbsql.schema.lexer.stored_names import bare_name
@@ -15,9 +16,11 @@ from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import Edits
 from exdbsql.schema.model.routine_types import PSEUDO_TYPES
+from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.syntax.spans import operand_spans, operand_start
+from exdbsql.schema.syntax.spans import Span, operand_spans, operand_start
 from exdbsql.schema.syntax.tree import find_all, walk
+from exdbsql.schema.versioning.startup import in_startup_schema
 
 
 def explicit_text(bound: BoundDefinition, changes: Changes, after: Dictionary) -> str:
@@ -35,7 +38,7 @@ def explicit_text(bound: BoundDefinition, changes: Changes, after: Dictionary) -
     edits = _qualified_columns(bound, names) | _numbered_groups(bound, names) | _join_columns(bound)
     edits |= _fixed_relations(bound, changes, resized)
     for node in bound.nodes if changes.overloaded else ():
-        _pin_call(bound, node, changes, edits)
+        _pin_call(bound, node, changes, after, edits)
     keep_labels(bound, edits, _protect_values(bound, names, edits))
     while True:  # The list for ``(row).*`` repeats the text of the row, so that has to be final.
         for star in reversed(bound.stars):
@@ -155,19 +158,22 @@ def _expand(bound: BoundDefinition, star: syntax.Node, edits: Edits) -> None:
             edits[start, end] = listed if columns[0].qualifier else fields
 
 
-def _pin_call(bound: BoundDefinition, node: syntax.Node, changes: Changes, edits: Edits) -> None:
+def _pin_call(bound: BoundDefinition, node: syntax.Node, changes: Changes, after: Dictionary, edits: Edits) -> None:
     """If a call has a new candidate, give a built-in function its schema, and a routine its exact argument types."""
     if not isinstance(node, syntax.Call | syntax.Operation):
         return
     if node.start not in bound.log.calls:
         is_plain = isinstance(node, syntax.Call) and not (node.is_sql_form or node in bound.columns)
         if is_plain and (name := bare_name(str(node.name))) in map(bare_name, changes.overloaded):
-            opening = next(one for one in scan(bound.text, node.start) if one.is_symbol("("))
-            edits[node.start, opening.start] = dotted("pg_catalog", name)
+            edits[_name_span(bound, node)] = dotted("pg_catalog", name)
         return
     routine, types = bound.log.calls[node.start]
     if changes.routine(routine).name not in changes.overloaded:
         return
+    if isinstance(node, syntax.Call) and not (
+        in_startup_schema() or _casts_select(node, changes.routine(routine), after)
+    ):
+        edits[_name_span(bound, node)] = overload_name(routine)
     if isinstance(node, syntax.Quantified):
         types = types[:1] if isinstance(node.right, syntax.Query) else [types[0], f"{types[1]}[]"]
     for (start, end), kind in zip(operand_spans(bound.text, node), types, strict=False):
@@ -177,3 +183,23 @@ def _pin_call(bound: BoundDefinition, node: syntax.Node, changes: Changes, edits
         if kind.removesuffix("[]") not in PSEUDO_TYPES and not is_exact:
             edits[start, start] = edits.get((start, start), "") + "cast("
             edits[end, end] = closing + edits.get((end, end), "")
+
+
+def _name_span(bound: BoundDefinition, call: syntax.Node) -> Span:
+    return call.start, next(one.start for one in scan(bound.text, call.start) if one.is_symbol("("))
+
+
+def _casts_select(call: syntax.Call, routine: Routine, dictionary: Dictionary) -> bool:
+    """Whether arguments of a routine's declared types rule out its other overloads. A pseudo-type has no cast."""
+    names = [arg.name if isinstance(arg, syntax.NamedArgument) else None for arg in call.args]
+
+    def taken(one: Routine) -> list[str] | None:
+        if (found := arrangement(one.inputs, names, expands=not call.is_variadic)) is None:
+            return None
+        used = (one.inputs[at] for at in found[0])
+        return [arg.type.removesuffix("[]" * (found[1] and arg.mode == "variadic")) for arg in used]
+
+    own = taken(routine) or []
+    rivals = [taken(one) for one in dictionary.routines.get(routine.name, ()) if one.signature != routine.signature]
+    is_generic = any(kind.removesuffix("[]") in PSEUDO_TYPES for kind in own)
+    return own not in rivals and not (is_generic and any(rivals))

@@ -16,10 +16,11 @@ from exdbsql.schema.bound.binder import call_name
 from exdbsql.schema.bound.changes import Changes
 from exdbsql.schema.bound.refs import Ref, routine_ref, spelled_objects
 from exdbsql.schema.lexer.identifiers import combined_name, quote_name, quote_names
-from exdbsql.schema.lexer.stored_names import bare_name, split_name
+from exdbsql.schema.lexer.stored_names import bare_name, overload_id, split_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.queries import mentioned_names
 from exdbsql.schema.model.references import Edits
+from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.stored_calls import calls_in, function_table_end
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.spans import table_span
@@ -35,6 +36,11 @@ def printed_text(bound: BoundDefinition, changes: Changes, after: Dictionary, hi
 def dotted(*parts: str) -> str:
     """A qualified name as SQL text."""
     return ".".join(map(quote_name, parts))
+
+
+def overload_name(routine: Routine) -> str:
+    """The name in a call that means this routine, whatever other overloads exist."""
+    return dotted(overload_id(routine.signature), routine.name)
 
 
 def keep_labels(bound: BoundDefinition, edits: Edits, gone: Iterable[tuple[int, str]]) -> None:
@@ -88,7 +94,10 @@ class Printer:
                 self._put(at + one.start, at + one.end, ref.name, new, schema + one.pointing_at(new))
         for call in calls_in(bound.stored.text):
             names = {renamed.get(routine_ref(one)) for one in bound.callees(call)}
-            if len(names) == 1 and (new := names.pop()):
+            if call.names_overload and call.start in bound.routines:
+                routine = self._changes.routine(bound.routines[call.start])
+                self._put(at + call.start, at + call.end, call.parts[-1], routine.name, overload_name(routine))
+            elif len(names) == 1 and (new := names.pop()):
                 text = f"operator({quote_name(new)})" if call.is_operator else call_name(new)
                 self._put(at + call.start, at + call.end, call.parts[-1], new, text)
         for token, ref in bound.written:

@@ -1,6 +1,7 @@
 """Executes CREATE and REFRESH MATERIALIZED VIEW. The query runs on this node, and the other nodes receive its rows."""
 
 from dataclasses import replace
+from datetime import UTC
 from functools import partial
 
 from exdbsql.commands.context import CommandSession
@@ -26,18 +27,17 @@ from exdbsql.schema.ddl.resolution import resolved_ddl
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.isolation.lock_modes import ACCESS_EXCLUSIVE_LOCK, EXCLUSIVE_LOCK
 from exdbsql.schema.lexer.identifiers import quote_name
-from exdbsql.schema.lexer.stored_names import is_temporary_name
+from exdbsql.schema.lexer.stored_names import QUERY_OF, is_temporary_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.ddl_statements import CreateView
 from exdbsql.schema.model.printer import storage_clause
 from exdbsql.schema.model.queries import read_relations
-from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.shown_text import shown_text
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.types.collations import collate_sql
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import stored_type_sql
+from exdbsql.schema.values import date_style
 from exdbsql.schema.versioning.startup import in_startup_schema
 
 
@@ -56,7 +56,7 @@ def materialize(session: CommandSession, statement: Materialize) -> tuple[str, i
         nonlocal count
         if statement.query is not None:
             _execute(session, transaction, _definition(session, statement, statement.query))
-        count = _refresh(session, transaction, name, statement.with_data)
+        count = _refresh(session, transaction, name, statement)
 
     if statement.query is not None:
         _plan(session, statement.query)
@@ -89,7 +89,10 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
     )
     view = f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {query}"
     (made,) = parse_ddl(resolved_ddl(view, session.names)[0], session.dictionary.all_types)
-    made = with_bound_definitions(made, session.names, keeps_strings=in_startup_schema())  # Release 0.3.0 kept them.
+    style = date_style.current.get()
+    # REFRESH reads the constants in its own zone, so they need an offset even in UTC. Release 0.3.0 kept all strings.
+    bind = partial(with_bound_definitions, made, session.names, keeps_strings=in_startup_schema())
+    made = replace(style, zone=style.zone or UTC).run(bind)
     assert isinstance(made, CreateView)
     name, storage = quote_name(session.names.new(statement.name)), storage_clause(statement.storage)
     return f"CREATE MATERIALIZED VIEW {name} ({parts}){storage} AS {made.view.query}"
@@ -104,21 +107,24 @@ def _execute(session: CommandSession, transaction: Transaction, text: str) -> No
     transaction.execute_ddl(replace(statement, role=session.settings.current_user))
 
 
-def _refresh(session: CommandSession, transaction: Transaction, name: str, with_data: bool) -> int:
+def _refresh(session: CommandSession, transaction: Transaction, name: str, statement: Materialize) -> int:
     require_materialized_view(transaction.dictionary, name)
     store = transaction.table(name)
     transaction.below.access.require_owner(session.settings.current_user, ObjectKey("table", name))
     check_not_in_use(transaction, [name], "REFRESH MATERIALIZED VIEW")
     transaction.check_tables([name])
     rows = PendingRows(session.engine, store.definition)
-    if with_data:
-        _query_rows(session, transaction, store.definition, rows)
+    if statement.with_data:
+        query = _query_of(session, store.definition) if statement.query is None else _plan(session, statement.query)
+        _query_rows(session, transaction, store.definition, query, rows)
     # Concurrent refreshes conflict on the rows that they delete. Without rows they must conflict on the table.
     if rows and not transaction.count(store):
         transaction.emptied |= transaction.committed_tables([store])
-    if store.definition.is_populated != with_data:
+    if store.definition.is_populated != statement.with_data:
         _execute(
-            session, transaction, f"ALTER MATERIALIZED VIEW {quote_name(name)} WITH {'' if with_data else 'NO '}DATA"
+            session,
+            transaction,
+            f"ALTER MATERIALIZED VIEW {quote_name(name)} WITH {'' if statement.with_data else 'NO '}DATA",
         )
         store = transaction.table(name)
     if rows.is_spilled:
@@ -132,15 +138,15 @@ def _refresh(session: CommandSession, transaction: Transaction, name: str, with_
 
 def _query_of(session: CommandSession, view: Table) -> PlannedStatement:
     """Plan the query of a view, which takes its table locks. The policies of its owner apply."""
-    qualifying = Names(session.permanent_dictionary, session.names.path._replace(schemas=()))
-    plan, known = partial(_plan, session, shown_text(view.query or "", qualifying)), qualifying.dictionary
+    plan, known = partial(session.plan_query, f"TABLE {QUERY_OF}.{quote_name(view.name)}"), session.permanent_dictionary
     owner = known.access.acl(ObjectKey("table", view.name)).owner
     return session.settings.run_as(owner, plan, False) if known.policies else plan()
 
 
-def _query_rows(session: CommandSession, transaction: Transaction, view: Table, pending: PendingRows) -> None:
+def _query_rows(
+    session: CommandSession, transaction: Transaction, view: Table, query: PlannedStatement, pending: PendingRows
+) -> None:
     """Collect the rows. The query runs as the view's owner, in a security-restricted operation."""
-    query = _query_of(session, view)
     access = transaction.below.access
     owner = access.acl(ObjectKey("table", view.name)).owner
     for needed in query.statement.requirements:

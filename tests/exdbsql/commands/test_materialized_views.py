@@ -1,5 +1,7 @@
 """Materialized views: refreshing, dependencies, privileges and durability."""
 
+from contextlib import closing
+
 import pytest
 
 import exdbsql
@@ -122,3 +124,15 @@ def test_the_definition_round_trips():
     made = Dictionary().with_all(parse_ddl(script))
     assert dictionary_from_wire(dictionary_to_wire(made)) == made
     assert Dictionary().with_all(parse_ddl(made.to_sql())) == made
+
+
+def test_only_the_owner_can_run_the_stored_query():
+    with closing(exdbsql.connect()) as con:
+        con.autocommit = True
+        con.execute("CREATE ROLE reader")
+        con.execute("CREATE MATERIALIZED VIEW m AS SELECT 1")
+        con.execute("GRANT SELECT ON m TO reader")
+        assert con.execute("TABLE pg_query_of.m").fetchall() == [(1,)]
+        con.execute("SET ROLE reader")
+        with pytest.raises(exdbsql.ProgrammingError, match="must be owner"):
+            con.execute("TABLE pg_query_of.m")

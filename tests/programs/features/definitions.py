@@ -130,6 +130,7 @@ def _alter(g, own):
         lambda: f"ALTER TYPE {label()[0]} RENAME TO {g.name('le')}": 1,
         lambda: f"ALTER FUNCTION {routine()} {move}": 2,
         lambda: f"CREATE FUNCTION {routine().partition('(')[0]}(n integer) RETURNS integer IMMUTABLE RETURN -n": 2,
+        lambda: f"CREATE FUNCTION {routine().partition('(')[0]}(n numeric, k lp = NULL) RETURNS integer RETURN 0": 1,
         lambda: "CREATE OPERATOR ### (RIGHTARG = integer, FUNCTION = abs)": 1,
         lambda: (
             f"DROP {g.choice([f'FUNCTION {routine()}', f'TYPE {label()[0]}', 'SEQUENCE ls', 'VIEW lv'])}{cascade}"

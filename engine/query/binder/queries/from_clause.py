@@ -27,9 +27,14 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.engine.query.semantics.scope import Scope, Source, alias_of, renamed, schemas_of, table_source
+from exdbsql.schema import sqlstate
+from exdbsql.schema.lexer.stored_names import QUERY_OF
+from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.search_path import ALL_NAMES, note_names
 from exdbsql.schema.model.table import View
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.threads.recursion import recursive
+from exdbsql.schema.versioning.overrides import bind_stored
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.queries.query import QueryBinder
@@ -99,11 +104,26 @@ class FromBinder:
             return cte.scan(rel, alias)
         if (transition := transition_table(self, node, alias, rel)) is not None:
             return transition
+        if node.parts[:-1] == (QUERY_OF,):
+            return self._materialized_query(node, alias, rel)
         system = system_relation(self, node, alias, rel)
         if system is not None:
             return system
         view = self.context.view(node)
         return self._stored_table(alias, rel, node) if view is None else self.view(view, alias, rel, node)
+
+    def _materialized_query(self, node: syntax.TableRef, alias: str, rel: int) -> Plan:
+        """It is bound in the session's zone, because the constants that releases stored have no offsets."""
+        context, name = self.context, node.parts[-1]
+        view, path = context.dictionary.tables.get(name), context.names.path
+        if view is None or view.query is None or path.is_stored or not context.names.in_database(name):
+            raise context.error(node, f'materialized view "{name}" does not exist', sqlstate.UNDEFINED_TABLE)
+        note_names(ALL_NAMES)  # The plan also depends on the owner.
+        context.dictionary.access.require_owner(path.user, ObjectKey("table", name))
+        inner, plan = bind_stored(self.queries.bind_in_session_zone, view.query, rel, None, "")
+        context.adopt(inner)
+        self.add(node, alias, rel, self._result_columns(rel, plan, None))
+        return Derived(rel, plan, alias, len(output_columns(plan)))
 
     def _stored_table(self, alias: str, rel: int, node: syntax.TableRef) -> Plan:
         table = self.context.table(node)

@@ -75,11 +75,12 @@ class QueryBinder:
         self, query: str, rel: int, inherited: InheritedClause | None = None, role: str = ""
     ) -> tuple[StatementContext, Plan]:
         """The plan of a view's query, whose literals are constants, with relation numbers above `rel`."""
-        return in_utc(lambda: bind_stored(self._bind_text, query, rel, inherited, role))
+        return in_utc(lambda: bind_stored(self.bind_in_session_zone, query, rel, inherited, role))
 
-    def _bind_text(
+    def bind_in_session_zone(
         self, query: str, rel: int, inherited: InheritedClause | None, role: str
     ) -> tuple[StatementContext, Plan]:
+        """Like `bind_text`, in the time zone and under the rules that are in force."""
         tree = parse_query(query)
         inner = self.context.for_stored_text(query, tree, role)
         inner.next_rel = max(rel, inner.next_rel)

@@ -17,7 +17,7 @@ from exdbsql.engine.query.semantics.overloads import ANY, Candidate
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.extensions.manifests import Manifest
-from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.stored_names import bare_name, overload_id
 from exdbsql.schema.model.routines import Argument, Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
@@ -63,6 +63,9 @@ def find(binder: ExpressionBinder, node: syntax.Call, *, is_built_in: bool, is_c
     """
     context = binder.context
     routines = visible_routines(context.call_names, node.schema, node.name)
+    if node.overload is not None:
+        routines = [(rank, one) for rank, one in routines if overload_id(one.signature) == node.overload]
+        is_built_in = False
     if not routines and not is_call:
         return None
     by_name(context, node)

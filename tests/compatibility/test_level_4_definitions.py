@@ -1,0 +1,39 @@
+"""Definitions that release 0.3.0 could not bind wait for feature level 4."""
+
+import pytest
+import released
+
+import exdbsql
+import loopback
+
+SCHEMA = "CREATE FUNCTION f(n integer) RETURNS integer RETURN n; CREATE VIEW v AS SELECT f(1); CREATE TABLE t (n int);"
+NEWER = (
+    "CREATE FUNCTION f(n integer, m integer DEFAULT 0) RETURNS integer RETURN -1",
+    "CREATE VIEW namesakes AS SELECT s.t.n FROM public.t JOIN s.t ON true",
+)
+
+
+@pytest.mark.slow
+def test_they_are_refused_beside_the_release_and_work_after_the_upgrade(tmp_path):
+    cluster = released.MixedCluster(tmp_path)
+    cluster.commit, cluster.upgraded = released.LEVEL_3_COMMIT, {0, 1}
+    cluster.initialize(loopback.free_ports(6).start, SCHEMA, is_disk=True)
+
+    def run(node, *statements):
+        with cluster.connect(node) as con:
+            for statement in statements:
+                cursor = con.execute(statement)
+            return cursor.fetchall() if cursor.description else None
+
+    try:
+        cluster.start_all()
+        run(0, "CREATE SCHEMA s", "CREATE TABLE s.t (n int)", "CREATE VIEW nested AS SELECT (TABLE s.t) FROM t")
+        for statement in NEWER:
+            with pytest.raises(exdbsql.NotSupportedError, match="level 4"):
+                run(0, statement)
+        assert run(2, "TABLE v UNION TABLE nested") == [(1,)]
+        cluster.upgrade(2)
+        run(0, "ALTER CLUSTER UPGRADE", *NEWER)
+        assert run(2, "TABLE v UNION TABLE namesakes") == [(1,)]
+    finally:
+        cluster.stop()
