@@ -113,7 +113,6 @@ def test_the_optional_fields_that_level_1_lacks():
         *(f"{name}.{field}" for name in ("View", "SetViewOptions") for field in ("check_option", "defaults")),
         "IndexColumn.ignores_padding",
         *("Collate.schema", "Column.key_rule", "IndexColumn.collation", "IndexColumn.key_rule"),
-        *(f"{name}.site" for name in ("Operator", "Prefix", "Quantified")),
     }
 
 
