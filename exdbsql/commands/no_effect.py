@@ -137,9 +137,9 @@ def read_reindex(reader: UtilityReader) -> NoEffect:
     """What follows REINDEX."""
     if reader.next_is("("):
         reader.inside_parentheses()
-    kind = reader.accept_one_of("index", "table", "schema", "database", "system")
-    if kind is None:
-        raise reader.error(expected="INDEX, TABLE, SCHEMA or DATABASE")
+    kind = reader.expect_one_of(
+        "index", "table", "schema", "database", "system", expected="INDEX, TABLE, SCHEMA or DATABASE"
+    )
     reader.accept("concurrently")
     if kind in _RELATION_KINDS:
         return NoEffect("REINDEX", (Relation(tuple(reader.dotted_name())),), kind)
@@ -165,6 +165,6 @@ def _relations(reader: UtilityReader) -> tuple[Relation, ...]:
     found: list[Relation] = []
     while not found or reader.accept(","):
         parts = tuple(reader.dotted_name())
-        columns = read_column_names(reader) if reader.next_is("(") else []
-        found.append(Relation(parts, tuple(column for column, _ in columns)))
+        columns = read_column_names(reader) if reader.next_is("(") else ()
+        found.append(Relation(parts, columns))
     return tuple(found)

@@ -8,17 +8,18 @@ import json
 import re
 from collections.abc import Callable
 from datetime import UTC, datetime
+from functools import partial
 from itertools import count, pairwise, takewhile
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.credentials.passwords import make_verifier, parse_verifier
-from exdbsql.schema.ddl.names import read_column_names, read_if_exists, read_relation_name
+from exdbsql.schema.ddl.names import read_cascade, read_column_names, read_if_exists, read_relation_name
 from exdbsql.schema.ddl.namespaces import read_setting_value
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.ddl.routine_names import ROUTINE_KINDS, read_routine_name
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.lexer.tokens import Token, TokenKind
+from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model import access_actions as actions
 from exdbsql.schema.model.access import ATTRIBUTES, LARGE_OBJECT, access_from_wire
 from exdbsql.schema.model.ddl_statements import AccessChange
@@ -99,7 +100,7 @@ class AccessParser:
             return f"{verb} role", self._grant_roles(revoke=verb == "revoke")
         if verb == "restore":
             reader.expect("privileges")
-            return verb, access_from_wire(json.loads(self._string().value))
+            return verb, access_from_wire(json.loads(reader.string()))
         if verb == "reassign":
             reader.expect("owned", "by")
             roles = self._roles()
@@ -108,7 +109,7 @@ class AccessParser:
         kind = reader.take().value
         if kind == "owned":
             reader.expect("by")
-            return "drop owned", actions.DropOwned(self._roles(), self._cascade())
+            return "drop owned", actions.DropOwned(self._roles(), read_cascade(reader))
         if kind == "default":
             return "alter default privileges", self._defaults()
         if kind == "large":
@@ -135,18 +136,6 @@ class AccessParser:
     def _list(self, read: Callable[[], str]) -> tuple[str, ...]:
         return tuple(self._reader.list_of(lambda _: read()))
 
-    def _word(self, expected: str, *words: str) -> str:
-        token = self._reader.accept_token(*words)
-        if token is None:
-            raise self._reader.error(expected=expected)
-        return token.value
-
-    def _string(self) -> Token:
-        token = self._reader.token()
-        if token is None or token.kind is not TokenKind.STRING:
-            raise self._reader.error(expected="a string constant")
-        return self._reader.take()
-
     def _role(self) -> str:
         self._reader.accept("group")
         token = self._reader.accept_token("current_user", "current_role", "session_user")
@@ -156,9 +145,6 @@ class AccessParser:
 
     def _roles(self) -> tuple[str, ...]:
         return self._list(self._role)
-
-    def _cascade(self) -> bool:
-        return not self._reader.accept("restrict") and self._reader.accept("cascade")
 
     # roles
 
@@ -209,25 +195,28 @@ class AccessParser:
     def _option(self) -> tuple[str, Any]:
         reader = self._reader
         if reader.accept("password") or reader.accept("encrypted", "password"):
-            return "verifier", None if reader.accept("null") else self._verifier(self._string())
+            return "verifier", None if reader.accept("null") else self._verifier()
         if reader.accept("valid", "until"):
-            return "valid_until", self._expiry(self._string())
-        word = self._word("a role option", *ATTRIBUTES, *(f"no{attribute}" for attribute in ATTRIBUTES))
+            return "valid_until", self._expiry(reader.string())
+        word = reader.expect_one_of(
+            *ATTRIBUTES, *(f"no{attribute}" for attribute in ATTRIBUTES), expected="a role option"
+        )
         return word.removeprefix("no"), word in ATTRIBUTES
 
-    def _verifier(self, token: Token) -> str | None:
-        if not token.value:
+    def _verifier(self) -> str | None:
+        token, text = self._reader.token(), self._reader.string()
+        if not text:
             return None
-        if re.fullmatch("md5[0-9a-f]{32}", token.value):
+        if re.fullmatch("md5[0-9a-f]{32}", text):
             raise self._reader.unsupported("an MD5 password hash", at=token, hint="Give the password itself.")
-        return token.value if parse_verifier(token.value) else make_verifier(token.value)
+        return text if parse_verifier(text) else make_verifier(text)
 
-    def _expiry(self, token: Token) -> datetime | None:
-        if token.value.lower() == "infinity":
+    def _expiry(self, text: str) -> datetime | None:
+        if text.lower() == "infinity":
             return None
-        if token.value == "-infinity":
+        if text == "-infinity":
             return datetime.min.replace(tzinfo=UTC)
-        moment: datetime = in_utc(TIMESTAMPTZ.parse, token.value)
+        moment: datetime = in_utc(TIMESTAMPTZ.parse, text)
         return moment
 
     def _grant_roles(self, *, revoke: bool) -> actions.GrantRoles:
@@ -241,12 +230,12 @@ class AccessParser:
         if reader.accept("granted", "by"):
             self._role()
         if revoke:
-            self._cascade()
+            read_cascade(reader)
         return actions.GrantRoles(roles, members, admin, revoke)
 
     def _membership_option(self) -> str:
-        option = self._word("ADMIN OPTION", "admin", "inherit", "set")
-        if self._word("OPTION", "option", "true", "false") != "false":
+        option = self._reader.expect_one_of("admin", "inherit", "set", expected="ADMIN OPTION")
+        if self._reader.expect_one_of("option", "true", "false", expected="OPTION") != "false":
             return option
         if option != "admin":
             raise self._reader.unsupported(f"WITH {option.upper()} FALSE")
@@ -255,10 +244,7 @@ class AccessParser:
     # privileges and owners
 
     def _has_objects(self) -> bool:
-        at = 0
-        while (token := self._reader.token(at)) is not None and not token.is_word("on"):
-            at += 1
-        return token is not None
+        return "on" in self._reader.keys[self._reader.at :]
 
     def _grant_privileges(
         self, read_objects: Callable[[], tuple[str, tuple[str, ...] | None]], *, revoke: bool
@@ -275,7 +261,7 @@ class AccessParser:
         option = option or (not revoke and reader.accept("with", "grant", "option"))
         if reader.accept("granted", "by") and self._role() != self._user:
             raise reader.unsupported("a grantor other than the current user")
-        cascade = revoke and self._cascade()
+        cascade = revoke and read_cascade(reader)
         return actions.GrantPrivileges(
             kind,
             names,
@@ -291,7 +277,7 @@ class AccessParser:
 
     def _privilege(self) -> str:
         """A privilege in upper case, or "" for one on columns."""
-        word = self._word("a privilege", "all", *_PRIVILEGES)
+        word = self._reader.expect_one_of("all", *_PRIVILEGES, expected="a privilege")
         if word == "all":
             self._reader.accept("privileges")
         if self._reader.next_is("("):
@@ -313,8 +299,7 @@ class AccessParser:
         if kind not in _OTHER_KINDS:
             return kind, self._list(lambda: self._name(kind))
         if kind in ROUTINE_KINDS:
-            while not self._routines or reader.accept(","):
-                self._routines.append(read_routine_name(reader, kind))
+            self._routines = reader.list_of(partial(read_routine_name, kind=kind))
             return kind, ()
         if kind == "language" and isinstance(reader, ResolvingReader):  # In a logged text, the statement has no effect.
             return kind, self._list(reader.name)
@@ -333,16 +318,19 @@ class AccessParser:
         return self._reader.schema_name() if kind == "schema" else read_relation_name(self._reader)
 
     def _all_objects(self) -> tuple[str, None]:
-        return self._word("TABLES or SEQUENCES", *_PLURALS).removesuffix("s"), None
+        return self._reader.expect_one_of(*_PLURALS, expected="TABLES or SEQUENCES").removesuffix("s"), None
 
     def _defaults(self) -> actions.AlterDefaults:
         reader = self._reader
         reader.expect("privileges")
         roles: tuple[str, ...] = (self._user,)
         schemas: tuple[str, ...] = ()
-        while (word := self._word("GRANT or REVOKE", "for", "in", "grant", "revoke")) in ("for", "in"):
+        while (word := reader.expect_one_of("for", "in", "grant", "revoke", expected="GRANT or REVOKE")) in (
+            "for",
+            "in",
+        ):
             if word == "for":
-                self._word("ROLE", "role", "user")
+                reader.expect_one_of("role", "user", expected="ROLE")
                 roles = self._roles()
             else:
                 reader.expect("schema")

@@ -5,10 +5,14 @@ Schemas, rules and inheritance raise an error that names the feature.
 
 from dataclasses import replace
 
-from exdbsql.schema.ddl.constraints import TableDraft, read_table_constraint, skip_expression, within
+from exdbsql.schema.ddl.constraints import (
+    TableDraft,
+    read_table_constraint,
+    skip_collated_expression,
+)
 from exdbsql.schema.ddl.exclusions import next_is_exclusion, read_exclusion
 from exdbsql.schema.ddl.foreign_keys import read_timing
-from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_table_name
+from exdbsql.schema.ddl.names import read_cascade, read_if_exists, read_if_not_exists, read_table_name
 from exdbsql.schema.ddl.partitions import read_partition_action
 from exdbsql.schema.ddl.policies import read_row_security
 from exdbsql.schema.ddl.sequences import read_identity_changes, read_identity_kind, read_sequence_options
@@ -79,8 +83,7 @@ def _read_action(reader: UtilityReader, table: str) -> AlterAction:
     if reader.accept("add"):
         if next_is_exclusion(reader):
             return AddConstraint(read_exclusion(reader, TableDraft(table)))
-        following = reader.token()
-        if following is not None and following.is_word(*_CONSTRAINT_WORDS):
+        if reader.key in _CONSTRAINT_WORDS:
             return _read_use_index(reader) or _read_add_constraint(reader, table)
         reader.accept("column")
         return _read_add_column(reader, table)
@@ -112,9 +115,7 @@ def _read_action(reader: UtilityReader, table: str) -> AlterAction:
 
 def _read_drop(reader: UtilityReader, action: type[DropColumn] | type[DropConstraint]) -> AlterAction:
     if_exists = read_if_exists(reader)
-    name = reader.name("a name")
-    behaviour = reader.accept_one_of("cascade", "restrict")
-    return action(name, if_exists, behaviour == "cascade")
+    return action(reader.name("a name"), if_exists, read_cascade(reader))
 
 
 def _read_use_index(reader: UtilityReader) -> UseIndex | None:
@@ -158,11 +159,8 @@ def _read_add_column(reader: UtilityReader, table: str) -> AddColumn:
     draft = TableDraft(table)
     read_column(reader, draft)
     (column,) = draft.columns
-    for _, start, end in draft.generated:
-        with within(reader, start):
-            column = replace(
-                column, generated=generated_expression(reader.slice(start, end), table, None, [column.name])
-            )
+    for _, span in draft.generated:
+        column = replace(column, generated=reader.parsed(span, generated_expression, table, None, [column.name]))
     sequence = draft.sequences[0][1] if draft.sequences else None
     return AddColumn(column, constraints_of(reader, draft), if_not_exists, sequence)
 
@@ -178,9 +176,7 @@ def _read_alter_column(reader: UtilityReader, table: str) -> AlterAction:
     if reader.accept("drop", "default"):
         return SetDefault(name, None)
     if reader.accept("set", "default"):
-        start, end = skip_to_next_action(reader)
-        with within(reader, start):
-            return SetDefault(name, default_expression(reader.slice(start, end), None))
+        return SetDefault(name, reader.parsed(skip_to_next_action(reader), default_expression, None))
     if accept_column_setting(reader):
         return StorageSetting(column=name)
     if reader.accept("drop", "expression"):
@@ -208,16 +204,11 @@ def _read_set_type(reader: UtilityReader, table: str, name: str) -> SetType:
     collation = domain.collation if domain and not reader.next_is("collate") else read_collation(reader, sql_type)
     if not reader.accept("using"):
         return SetType(name, sql_type, domain=domain, collation=collation)
-    start, end = skip_to_next_action(reader)
-    with within(reader, start):
-        using = check_expression(reader.slice(start, end), table, None, "transform expressions")
+    using = reader.parsed(skip_to_next_action(reader), check_expression, table, None, "transform expressions")
     return SetType(name, sql_type, using, domain, collation)
 
 
 @overridable
 def skip_to_next_action(reader: UtilityReader) -> tuple[int, int]:
-    """Consume an expression and return its offsets. Unlike in a column's definition, COLLATE continues it."""
-    start, end = skip_expression(reader)
-    while reader.next_is("collate"):
-        _, end = skip_expression(reader)
-    return start, end
+    """Consume the expression of an action, and return its offsets."""
+    return skip_collated_expression(reader)

@@ -4,9 +4,9 @@ from exdbsql.schema.ddl.names import read_relation_name
 from exdbsql.schema.ddl.routine_names import ROUTINE_KINDS, read_routine_name
 from exdbsql.schema.ddl.triggers import read_trigger_name
 from exdbsql.schema.ddl.unsupported import unsupported_object
-from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model.ddl_statements import CommentOn, CommentOnRoutine, CommentOnTrigger, DdlStatement, NoEffect
 from exdbsql.schema.model.table import CommentKey
+from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 _WHOLE = ("table", "index", "sequence", "type", "view")
@@ -39,11 +39,7 @@ def read_comment(reader: UtilityReader) -> DdlStatement:
     elif reader.accept("constraint"):
         name = reader.name("a constraint name")
         reader.expect("on")
-        if (
-            reader.next_is("domain")
-            and (after := reader.token(1))
-            and not (after.is_word("is") or after.is_symbol("."))
-        ):
+        if reader.next_is("domain") and reader.peek() not in (END, "is", "."):
             raise reader.unsupported("COMMENT ON CONSTRAINT ... ON DOMAIN")
         key = CommentKey("CONSTRAINT", read_relation_name(reader), name)
     else:
@@ -56,7 +52,4 @@ def read_comment_text(reader: UtilityReader) -> str | None:
     reader.expect("is")
     if reader.accept("null"):
         return None
-    token = reader.token()
-    if token is None or token.kind is not TokenKind.STRING:
-        raise reader.error(expected="a string constant or NULL")
-    return reader.take().value or None
+    return reader.string("a string constant or NULL") or None

@@ -9,8 +9,8 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.foreign_keys import read_references, read_timing
-from exdbsql.schema.ddl.names import read_column_names
-from exdbsql.schema.ddl.sequences import read_sequence_options
+from exdbsql.schema.ddl.names import read_column_names, read_located_columns
+from exdbsql.schema.ddl.sequences import read_identity_kind, read_sequence_options
 from exdbsql.schema.ddl.storage import accept_column_storage, accept_parameters, accept_tablespace, read_collation
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.lexer.tokens import Token, TokenKind
@@ -19,6 +19,7 @@ from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import Column, ForeignKey, Identity, IndexDef, UniqueKey
 from exdbsql.schema.model.table_rules import require_new_constraint, require_single_primary_key
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.utility_reader import UtilityReader
 from exdbsql.schema.versioning.overrides import overridable
 
@@ -35,7 +36,7 @@ class TableDraft:
 
     Attributes:
         checks: name, and the offsets between which the expression stands.
-        key_columns: of each key of the table, the columns and the tokens that name them.
+        key_columns: of each key of the table, the columns and their offsets.
         included: the INCLUDE columns of keys, which must exist and are not stored.
         constraint_names: those that were written, keys and checks.
         generated: of each generated column, its name and the offsets between which the expression stands.
@@ -48,13 +49,13 @@ class TableDraft:
     columns: list[Column] = field(default_factory=list)
     primary_key: UniqueKey | None = None
     uniques: list[UniqueKey] = field(default_factory=list)
-    checks: list[tuple[str, int, int]] = field(default_factory=list)
-    key_columns: list[list[tuple[str, Token | None]]] = field(default_factory=list)
-    included: list[tuple[str, Token | None]] = field(default_factory=list)
+    checks: list[tuple[str, tuple[int, int]]] = field(default_factory=list)
+    key_columns: list[list[tuple[str, int]]] = field(default_factory=list)
+    included: list[tuple[str, int]] = field(default_factory=list)
     constraint_names: list[str] = field(default_factory=list)
     foreign_keys: list[ForeignKey] = field(default_factory=list)
     exclusions: list[IndexDef] = field(default_factory=list)
-    generated: list[tuple[str, int, int]] = field(default_factory=list)
+    generated: list[tuple[str, tuple[int, int]]] = field(default_factory=list)
     sequences: list[tuple[str, SequenceOptions]] = field(default_factory=list)
     not_null: list[str] = field(default_factory=list)
     no_inherit: bool = False
@@ -90,11 +91,11 @@ def read_table_constraint(reader: UtilityReader, draft: TableDraft) -> bool:
     name = read_constraint_name(reader, draft)
     token = reader.token()
     if reader.accept("foreign", "key"):
-        columns = tuple(column for column, _ in read_column_names(reader))
+        columns = read_column_names(reader)
         reader.expect("references")
         draft.foreign_keys.append(read_references(reader, name, columns))
     elif reader.accept("check"):
-        draft.checks.append((name, *reader.inside_parentheses()))
+        draft.checks.append((name, reader.inside_parentheses()))
         draft.no_inherit |= reader.accept("no", "inherit")
     elif reader.accept("primary"):
         reader.expect("key")
@@ -116,10 +117,10 @@ def _read_table_key(reader: UtilityReader, draft: TableDraft, name: str, *, prim
     if reader.next_is("using"):
         raise reader.unsupported("USING INDEX in CREATE TABLE")
     nulls_equal = not primary and _read_nulls_not_distinct(reader)
-    parts = read_column_names(reader)
+    parts = read_located_columns(reader)
     draft.key_columns.append(parts)
     if reader.accept("include"):
-        draft.included += read_column_names(reader)
+        draft.included += read_located_columns(reader)
     key = UniqueKey(name, tuple(column for column, _ in parts), *_read_key_options(reader), nulls_equal)
     with reader.locating(at):
         draft.add_key(key, primary=primary)
@@ -161,7 +162,7 @@ def read_column_constraint(reader: UtilityReader, draft: TableDraft, seen: set[s
         nulls_equal = _read_nulls_not_distinct(reader)
         draft.add_key(UniqueKey(name, (column.name,), *_read_key_options(reader), nulls_equal), primary=False)
     elif reader.accept("check"):
-        draft.checks.append((name, *reader.inside_parentheses()))
+        draft.checks.append((name, reader.inside_parentheses()))
         draft.no_inherit |= reader.accept("no", "inherit")
     elif reader.accept("references"):
         draft.foreign_keys.append(read_references(reader, name, (column.name,)))
@@ -187,9 +188,7 @@ def _refuse_second_value(column: Column, draft: TableDraft) -> None:
 def _read_generated(reader: UtilityReader, draft: TableDraft) -> None:
     """What follows GENERATED: an expression that is STORED, or IDENTITY with options of its sequence."""
     column = draft.columns[-1]
-    always = reader.accept("always")
-    if not always:
-        reader.expect("by", "default")
+    identity = read_identity_kind(reader)
     reader.expect("as")
     if reader.accept("identity"):
         if not column.type.is_integer:
@@ -198,12 +197,11 @@ def _read_generated(reader: UtilityReader, draft: TableDraft) -> None:
                 raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
         options = read_sequence_options(reader, in_parentheses=True)
         draft.sequences.append((column.name, replace(options, type=column.type)))
-        identity = Identity.ALWAYS if always else Identity.BY_DEFAULT
         draft.columns[-1] = replace(column, not_null=True, identity=identity)
         return
-    if not always:
+    if identity is not Identity.ALWAYS:
         raise reader.error(expected="IDENTITY")
-    draft.generated.append((column.name, *reader.inside_parentheses()))
+    draft.generated.append((column.name, reader.inside_parentheses()))
     draft.columns[-1] = replace(column, generated="")  # the text comes once all columns are known
     reader.expect("stored")
 
@@ -220,19 +218,18 @@ def _once(
 
 
 def _expect_column_end(reader: UtilityReader) -> bool:
-    token = reader.token()
-    if token is None or token.is_symbol(",", ")"):
+    if reader.key in (END, ",", ")"):
         return False
     hint = None
-    if token.is_word("auto_increment", "autoincrement", "identity"):
+    if reader.key in ("auto_increment", "autoincrement", "identity"):
         hint = "Supply the key values from the application."
     raise reader.error(hint=hint)
 
 
 def _read_default(reader: UtilityReader, column: Column) -> str | None:
-    start, end = skip_expression(reader)
-    with within(reader, start):
-        return default_expression(reader.slice(start, end), column.type) or ("NULL" if column.domain else None)
+    return reader.parsed(skip_expression(reader), default_expression, column.type) or (
+        "NULL" if column.domain else None
+    )
 
 
 def skip_expression(reader: UtilityReader) -> tuple[int, int]:
@@ -251,6 +248,14 @@ def skip_expression(reader: UtilityReader) -> tuple[int, int]:
     if first:
         raise reader.error(expected="an expression")
     return start, reader.end
+
+
+def skip_collated_expression(reader: UtilityReader) -> tuple[int, int]:
+    """Like `skip_expression`, outside the definition of a column. There, COLLATE continues an expression."""
+    start, end = skip_expression(reader)
+    while reader.next_is("collate"):
+        _, end = skip_expression(reader)
+    return start, end
 
 
 @overridable

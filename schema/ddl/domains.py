@@ -5,7 +5,7 @@ from itertools import count
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.type_rules import require_domain, type_missing
-from exdbsql.schema.ddl.constraints import skip_expression, within
+from exdbsql.schema.ddl.constraints import skip_expression
 from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
 from exdbsql.schema.ddl.storage import read_collation
 from exdbsql.schema.errors import ProgrammingError
@@ -67,9 +67,7 @@ def _altered(reader: UtilityReader, domain: Domain) -> Domain:
     for word in ("set", "drop"):
         if reader.accept(word, "not", "null"):
             return replace(domain, not_null=word == "set")
-    verb = reader.accept_one_of("drop", "rename", "validate")
-    if verb is None:
-        raise reader.error(expected="ADD, DROP, RENAME, SET or VALIDATE")
+    verb = reader.expect_one_of("drop", "rename", "validate", expected="ADD, DROP, RENAME, SET or VALIDATE")
     reader.expect("constraint")
     if_exists = verb == "drop" and read_if_exists(reader)
     name = reader.name("a constraint name")
@@ -89,9 +87,7 @@ def _altered(reader: UtilityReader, domain: Domain) -> Domain:
 
 
 def _with_default(reader: UtilityReader, domain: Domain) -> Domain:
-    start, end = skip_expression(reader)
-    with within(reader, start):
-        default = default_expression(reader.slice(start, end), domain.base)
+    default = reader.parsed(skip_expression(reader), default_expression, domain.base)
     return replace(domain, default=default and _independent(reader, default))
 
 
@@ -101,11 +97,8 @@ def _with_constraint(reader: UtilityReader, domain: Domain) -> Domain:
         return replace(domain, not_null=True)
     if not domain.not_null and reader.accept("null"):
         return domain
-    if not reader.accept("check"):
-        raise reader.error(expected="CHECK or NOT NULL")
-    start, end = reader.inside_parentheses()
-    with within(reader, start):
-        expression = check_expression(reader.slice(start, end), "", (VALUE,))
+    reader.expect_one_of("check", expected="CHECK or NOT NULL")
+    expression = reader.parsed(reader.inside_parentheses(), check_expression, "", (VALUE,))
     check = DomainCheck(name, _independent(reader, expression), not reader.accept("not", "valid"))
     return replace(domain, checks=tuple(sorted((*domain.checks, check))))
 

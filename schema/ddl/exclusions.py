@@ -1,6 +1,6 @@
 """Parses an EXCLUDE constraint into the definition of its index."""
 
-from exdbsql.schema.ddl.constraints import TableDraft, read_constraint_name, within
+from exdbsql.schema.ddl.constraints import TableDraft, read_constraint_name
 from exdbsql.schema.ddl.foreign_keys import read_timing
 from exdbsql.schema.ddl.indexes import read_index_column, read_index_method
 from exdbsql.schema.ddl.names import read_column_names
@@ -14,10 +14,7 @@ from exdbsql.schema.types.utility_reader import UtilityReader
 def next_is_exclusion(reader: UtilityReader) -> bool:
     """Whether an EXCLUDE constraint comes next, and not a column of that name."""
     start = 2 if reader.next_is("constraint") else 0
-    word, following = reader.token(start), reader.token(start + 1)
-    if word is None or not word.is_word("exclude"):
-        return False
-    return start > 0 or (following is not None and (following.is_word("using") or following.is_symbol("(")))
+    return reader.peek(start) == "exclude" and (start > 0 or reader.peek() in ("using", "("))
 
 
 def read_exclusion(reader: UtilityReader, draft: TableDraft) -> IndexDef:
@@ -33,10 +30,12 @@ def read_exclusion(reader: UtilityReader, draft: TableDraft) -> IndexDef:
         reader.expect("with")
         operators.append(_read_operator(reader))
     reader.expect(")")
-    include = tuple(column for column, _ in read_column_names(reader)) if reader.accept("include") else ()
+    include = read_column_names(reader) if reader.accept("include") else ()
     options = read_parameters(reader) if reader.accept("with") else {}
     accept_tablespace(reader, "using", "index")
-    condition = _read_condition(reader, draft.name) if reader.accept("where") else None
+    condition = None
+    if reader.accept("where"):
+        condition = reader.parsed(reader.inside_parentheses(), check_expression, draft.name, None, "index predicates")
     exclusion = Exclusion(tuple(operators), *read_timing(reader))
     if reader.next_is("not", "valid"):
         raise reader.unsupported("NOT VALID for an EXCLUDE constraint")
@@ -59,9 +58,3 @@ def _read_operator(reader: UtilityReader) -> str:
     if is_wrapped:
         reader.expect(")")
     return "<>" if token.value == "!=" else token.value
-
-
-def _read_condition(reader: UtilityReader, table: str) -> str:
-    start, end = reader.inside_parentheses()
-    with within(reader, start):
-        return check_expression(reader.slice(start, end), table, None, "index predicates")

@@ -5,13 +5,14 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.comments import read_comment_text
-from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists
+from exdbsql.schema.ddl.names import read_dropped, read_if_not_exists
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.extensions.manifests import extensions
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, sibling_name
 from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.syntax.reader import STRING
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 _BUILT_IN: Final = ("plpgsql", "pg_stat_statements")
@@ -38,8 +39,7 @@ def _read_name(reader: UtilityReader) -> str:
 
 
 def _read_version(reader: UtilityReader) -> str:
-    token = reader.token()
-    return reader.take().value if token is not None and token.kind is TokenKind.STRING else reader.name("a version")
+    return reader.string() if reader.key == STRING else reader.name("a version")
 
 
 def _read_create(reader: UtilityReader) -> ddl.DdlStatement:
@@ -91,8 +91,7 @@ def _read_alter(reader: UtilityReader) -> ddl.DdlStatement:
 
 
 def _read_drop(reader: UtilityReader) -> ddl.DropExtension:
-    if_exists, names = read_if_exists(reader), reader.list_of(_read_name)
-    cascade = not reader.accept("restrict") and reader.accept("cascade")
+    names, if_exists, cascade = read_dropped(reader, _read_name)
     for name in () if if_exists else names:
         if name in _BUILT_IN:
             raise reader.unsupported(f"dropping the extension {name}")

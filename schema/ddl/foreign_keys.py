@@ -11,9 +11,8 @@ def read_references(reader: UtilityReader, name: str, columns: tuple[str, ...]) 
     """What follows REFERENCES. Raises ProgrammingError 42830 where the numbers of columns differ."""
     token = reader.token()
     parent = read_relation_name(reader)
-    following = reader.token()
-    listed = following is not None and following.is_symbol("(")
-    parent_columns = tuple(column for column, _ in read_column_names(reader)) if listed else ()
+    listed = reader.next_is("(")
+    parent_columns = read_column_names(reader) if listed else ()
     if listed and len(parent_columns) != len(columns):
         with reader.locating(token):
             message = "number of referencing and referenced columns for foreign key disagree"
@@ -41,18 +40,15 @@ def _read_actions(reader: UtilityReader) -> tuple[ReferentialAction, Referential
     actions = {"delete": ReferentialAction.NO_ACTION, "update": ReferentialAction.NO_ACTION}
     set_columns: tuple[str, ...] = ()
     while reader.accept("on"):
-        event = reader.accept_one_of("delete", "update")
-        if event is None:
-            raise reader.error(expected="DELETE or UPDATE")
+        event = reader.expect_one_of("delete", "update", expected="DELETE or UPDATE")
         actions[event] = _read_action(reader)
-        following = reader.token()
-        if following is not None and following.is_symbol("("):
+        if reader.next_is("("):
             sets = actions[event] in (ReferentialAction.SET_NULL, ReferentialAction.SET_DEFAULT)
             if sets and event == "update":
                 raise reader.unsupported("a column list after ON UPDATE SET")
             if not sets:
                 raise reader.error(hint="Columns can follow ON DELETE SET NULL and ON DELETE SET DEFAULT only.")
-            set_columns = tuple(column for column, _ in read_column_names(reader))
+            set_columns = read_column_names(reader)
     return actions["delete"], actions["update"], set_columns
 
 

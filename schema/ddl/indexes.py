@@ -3,7 +3,6 @@
 The engine checks the method and the classes (:mod:`exdbsql.engine.mvcc.indexing.index_methods`).
 """
 
-from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists, read_table_name
 from exdbsql.schema.ddl.storage import accept_tablespace, read_collation_name, read_parameters, read_qualified_name
 from exdbsql.schema.lexer.identifiers import quote_name
@@ -13,7 +12,6 @@ from exdbsql.schema.model.printer import options_sql
 from exdbsql.schema.model.table import BUILT_IN_METHODS, IndexColumn, IndexDef
 from exdbsql.schema.model.table_rules import require_key_column
 from exdbsql.schema.structures.copies import replace
-from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.utility_reader import UtilityReader
 
@@ -30,12 +28,14 @@ def read_create_index(reader: UtilityReader) -> CreateIndex:
     table = read_table_name(reader)
     method = read_index_method(reader, unique=unique) if reader.accept("using") else "btree"
     columns = _read_columns(reader, table)
-    include = tuple(name for name, _ in read_column_names(reader)) if reader.accept("include") else ()
+    include = read_column_names(reader) if reader.accept("include") else ()
     nulls_equal = reader.accept("nulls", "not", "distinct")
     reader.accept("nulls", "distinct")
     options = read_parameters(reader, any_name=method not in BUILT_IN_METHODS) if reader.accept("with") else {}
     accept_tablespace(reader)
-    condition = _read_condition(reader, table)
+    condition = None
+    if reader.accept("where"):
+        condition = reader.parsed(reader.skip_rest(), check_expression, table, None, "index predicates")
     index = IndexDef(name, table, columns, unique, condition, include, nulls_equal, method, tuple(options.items()))
     if method == "btree":
         index = replace(index.as_btree(), options=index.options)
@@ -45,10 +45,8 @@ def read_create_index(reader: UtilityReader) -> CreateIndex:
 def _read_columns(reader: UtilityReader, table: str) -> tuple[IndexColumn, ...]:
     columns: list[IndexColumn] = []
     reader.expect("(")
-    while True:
+    while not columns or reader.accept(","):
         columns.append(read_index_column(reader, table, columns))
-        if not reader.accept(","):
-            break
     reader.expect(")")
     return tuple(columns)
 
@@ -84,8 +82,7 @@ def read_key_expression(reader: UtilityReader, table: str, place: str) -> str | 
         if reader.accept("."):
             reader.take()
     reader.inside_parentheses()
-    with within(reader, start):
-        return check_expression(reader.slice(start, reader.end), table, None, place)
+    return reader.parsed((start, reader.end), check_expression, table, None, place)
 
 
 def _read_direction(reader: UtilityReader) -> tuple[bool, bool]:
@@ -93,9 +90,7 @@ def _read_direction(reader: UtilityReader) -> tuple[bool, bool]:
     direction = reader.accept_one_of("asc", "desc")
     descending = direction == "desc"
     if reader.accept("nulls"):
-        end = reader.accept_one_of("first", "last")
-        if end is None:
-            raise reader.error(expected="FIRST or LAST")
+        end = reader.expect_one_of("first", "last", expected="FIRST or LAST")
         return descending, (end == "first") is not descending
     return descending, False
 
@@ -120,14 +115,3 @@ def _read_operator_class(reader: UtilityReader) -> tuple[str | None, str]:
     if not reader.next_is("("):
         return name, quote_name(name)
     return name, f"{quote_name(name)} {options_sql(read_parameters(reader, any_name=True).items())}"
-
-
-def _read_condition(reader: UtilityReader, table: str) -> str | None:
-    if not reader.next_is("where"):
-        return None
-    reader.take()
-    start = reader.start
-    while reader.key != END:
-        reader.take()
-    with within(reader, start):
-        return check_expression(reader.slice(start, reader.end), table, None, "index predicates")

@@ -7,8 +7,7 @@ is read here. REFRESH logs a change of state as ``ALTER MATERIALIZED VIEW name W
 from dataclasses import replace
 
 from exdbsql.schema.ddl.alter import read_alter_table
-from exdbsql.schema.ddl.constraints import within
-from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
+from exdbsql.schema.ddl.names import read_dropped, read_relation_name
 from exdbsql.schema.ddl.storage import accept_view_parameters, read_collation
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_actions import StorageSetting
@@ -25,10 +24,7 @@ def read_materialized_view_statement(reader: UtilityReader) -> ddl.DdlStatement 
     if reader.accept("create", "materialized", "view"):
         return _read_create(reader)
     if reader.accept("drop", "materialized", "view"):
-        if_exists, names = read_if_exists(reader), reader.list_of(read_relation_name)
-        return ddl.DropMaterializedView(
-            tuple(names), if_exists, not reader.accept("restrict") and reader.accept("cascade")
-        )
+        return ddl.DropMaterializedView(*read_dropped(reader, read_relation_name))
     if not reader.accept("alter", "materialized", "view"):
         return None
     if reader.peek() == "with":
@@ -52,8 +48,7 @@ def read_query(reader: UtilityReader) -> str:
         if reader.token(3) is None and (reader.next_is("with", "data") or reader.next_is("with", "no", "data")):
             break
         reader.take()
-    with within(reader, start):
-        return canonical_query(reader.slice(start, reader.end))
+    return reader.parsed((start, reader.end), canonical_query)
 
 
 def _read_create(reader: UtilityReader) -> ddl.CreateMaterializedView:

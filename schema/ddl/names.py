@@ -1,8 +1,13 @@
 """Parses relation names and column lists in DDL."""
 
+from collections.abc import Callable
+from typing import TypeVar
+
 from exdbsql.schema.lexer.identifiers import did_you_mean
-from exdbsql.schema.lexer.tokens import Token, TokenKind
+from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.types.utility_reader import UtilityReader
+
+T = TypeVar("T")
 
 
 def read_relation_name(reader: UtilityReader) -> str:
@@ -23,17 +28,26 @@ def read_table_name(reader: UtilityReader) -> str:
     return name
 
 
-def read_column_names(reader: UtilityReader) -> list[tuple[str, Token | None]]:
-    """Names of columns in parentheses, each with its token."""
-    reader.expect("(")
-    parts: list[tuple[str, Token | None]] = []
-    while True:
-        token = reader.token()
-        parts.append((reader.name("a column"), token))
-        if not reader.accept(","):
-            break
-    reader.expect(")")
-    return parts
+def read_column_names(reader: UtilityReader) -> tuple[str, ...]:
+    """Consume names of columns in parentheses."""
+    return tuple(name for name, _ in read_located_columns(reader))
+
+
+def read_located_columns(reader: UtilityReader) -> list[tuple[str, int]]:
+    """Like `read_column_names`, with the offset of each name."""
+    found = reader.in_parentheses(lambda _: (reader.start, reader.name("a column")))
+    return [(name, start) for start, name in found]
+
+
+def read_dropped(reader: UtilityReader, read_name: Callable[[UtilityReader], T]) -> tuple[tuple[T, ...], bool, bool]:
+    """Consume ``[IF EXISTS] name, ... [CASCADE | RESTRICT]``. Return the names, `if_exists` and `cascade`."""
+    if_exists = read_if_exists(reader)
+    return tuple(reader.list_of(read_name)), if_exists, read_cascade(reader)
+
+
+def read_cascade(reader: UtilityReader) -> bool:
+    """Consume an optional CASCADE or RESTRICT."""
+    return reader.accept_one_of("cascade", "restrict") == "cascade"
 
 
 def read_if_exists(reader: UtilityReader) -> bool:

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_table_name
+from exdbsql.schema.ddl.names import read_dropped, read_if_exists, read_if_not_exists, read_table_name
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import sibling_name
 from exdbsql.schema.model import ddl_statements as ddl
@@ -28,8 +28,7 @@ def read_namespace_statement(reader: UtilityReader) -> ddl.DdlStatement | None:
         reader.expect("rename", "to")
         return ddl.AlterSchema(name, sibling_name(name, reader.name("a schema name")))
     if reader.accept("drop", "schema"):
-        if_exists, names = read_if_exists(reader), reader.list_of(lambda _: reader.schema_name())
-        return ddl.DropSchema(tuple(names), if_exists, not reader.accept("restrict") and reader.accept("cascade"))
+        return ddl.DropSchema(*read_dropped(reader, lambda _: reader.schema_name()))
     if reader.accept("create", "database"):
         return _read_create_database(reader)
     if reader.accept("alter", "database"):
@@ -54,9 +53,9 @@ def _read_create_database(reader: UtilityReader) -> ddl.CreateDatabase:
             if reader.integer("a number") != -1:
                 raise reader.unsupported("a connection limit for a database")
             continue
-        option = reader.accept_one_of("owner", "template", "is_template", *_IGNORED_OPTIONS)
-        if option is None:
-            raise reader.error(expected="a database option")
+        option = reader.expect_one_of(
+            "owner", "template", "is_template", *_IGNORED_OPTIONS, expected="a database option"
+        )
         reader.accept("=")
         value = reader.take()
         if option == "owner" and not value.is_word("default"):
@@ -74,8 +73,7 @@ def _read_alter_database(reader: UtilityReader) -> ddl.AlterDatabase:
         return ddl.AlterDatabase(name, new_name=reader.database_name(new=True))
     if reader.accept("reset"):
         return ddl.AlterDatabase(name, None if reader.accept("all") else ".".join(reader.dotted_name()).lower())
-    if not reader.accept("set"):
-        raise reader.error(expected="RENAME TO, OWNER TO, SET or RESET")
+    reader.expect_one_of("set", expected="RENAME TO, OWNER TO, SET or RESET")
     setting = "timezone"
     if not reader.accept("time", "zone"):
         setting = ".".join(reader.dotted_name()).lower()
@@ -88,9 +86,7 @@ def read_setting_value(reader: UtilityReader, setting: str) -> str | None:
     """The value of a role's or database's setting, or None for DEFAULT."""
     if reader.accept("default"):
         return None
-    values: list[str] = []
-    while not values or reader.accept(","):
-        values.append(("-" if reader.accept("-") else "") + reader.take().value)
+    values = reader.list_of(lambda _: ("-" if reader.accept("-") else "") + reader.take().value)
     return ", ".join(map(quote_name, values) if setting == "search_path" else values)
 
 

@@ -6,7 +6,7 @@
 Each kind of statement has its own module in this package. Other PostgreSQL DDL raises an error that names the feature.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from types import MappingProxyType
 from typing import Final
@@ -19,13 +19,13 @@ from exdbsql.schema.ddl.extensions import read_extension_statement
 from exdbsql.schema.ddl.indexes import read_create_index
 from exdbsql.schema.ddl.materialized_views import read_materialized_view_statement
 from exdbsql.schema.ddl.member_names import with_member_names
-from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
+from exdbsql.schema.ddl.names import read_dropped, read_if_exists, read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.namespaces import read_namespace_statement
 from exdbsql.schema.ddl.policies import read_policy_statement
 from exdbsql.schema.ddl.routines import read_routine_statement
 from exdbsql.schema.ddl.schema_objects import read_object_statement
 from exdbsql.schema.ddl.script_types import ScriptTypes
-from exdbsql.schema.ddl.sequences import read_sequence_name, read_sequence_options
+from exdbsql.schema.ddl.sequences import read_sequence_options
 from exdbsql.schema.ddl.storage import (
     accept_column_setting,
     accept_parameter_change,
@@ -37,7 +37,6 @@ from exdbsql.schema.ddl.triggers import read_trigger_statement
 from exdbsql.schema.ddl.types import read_alter_type, read_create_type
 from exdbsql.schema.ddl.unsupported import unsupported_object
 from exdbsql.schema.ddl.views import read_create_view, read_default_changes, read_option_change
-from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.statements import split_tokens
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import Token, tokenize
@@ -62,6 +61,14 @@ from exdbsql.schema.types.utility_reader import UtilityReader
 from exdbsql.schema.versioning.overrides import overridable
 
 _NO_TYPES: Final[Mapping[str, SqlType]] = MappingProxyType({})
+_DROPS: Final[dict[str, Callable[..., DdlStatement]]] = {
+    "table": DropTable,
+    "index": DropIndex,
+    "type": DropType,
+    "domain": DropDomain,
+    "sequence": DropSequence,
+    "view": DropView,
+}
 _DDL_WORDS = frozenset({"CREATE", "DROP", "ALTER", "TRUNCATE", "COMMENT", "RENAME"})
 _TEMPORARY: Final = tuple((*scope, word) for scope in ((), ("local",), ("global",)) for word in ("temp", "temporary"))
 """LOCAL and GLOBAL mean nothing before them, as in PostgreSQL."""
@@ -112,7 +119,7 @@ def read_ddl(reader: UtilityReader) -> DdlStatement:
         )
     start = reader.token()
     if start is None or not start.is_word(*(word.lower() for word in _DDL_WORDS)):
-        raise _not_ddl(reader)
+        raise reader.error(hint="Only CREATE TABLE, DROP TABLE and other DDL statements are allowed here.")
     if found := read_routine_statement(reader) or read_trigger_statement(reader) or read_namespace_statement(reader):
         return found
     if found := read_policy_statement(reader) or read_object_statement(reader) or read_extension_statement(reader):
@@ -120,15 +127,14 @@ def read_ddl(reader: UtilityReader) -> DdlStatement:
     if (found := read_materialized_view_statement(reader)) is not None:
         return with_member_names(found)
     reader.take()
-    read = {"create": _read_create, "drop": _read_drop, "alter": _read_alter, "comment": _read_comment}.get(start.value)
-    stmt = read(reader, start) if read is not None else None
+    stmt: DdlStatement | None = None
+    if start.value == "create":
+        stmt = _read_create(reader, start)
+    elif read := {"drop": _read_drop, "alter": _read_alter, "comment": read_comment}.get(start.value):
+        stmt = read(reader)
     if stmt is not None:
         return with_member_names(stmt)
     raise unsupported_object(reader, start.value, start)
-
-
-def _not_ddl(reader: UtilityReader) -> ProgrammingError:
-    return reader.error(hint="Only CREATE TABLE, DROP TABLE and other DDL statements are allowed here.")
 
 
 def _read_create(reader: UtilityReader, start: Token) -> DdlStatement | None:
@@ -147,18 +153,16 @@ def _read_create(reader: UtilityReader, start: Token) -> DdlStatement | None:
                 )
     for scope in ((), *_TEMPORARY):
         if reader.accept(*scope, "sequence") or reader.accept("unlogged", "sequence"):
-            name, if_not_exists = read_sequence_name(reader, new=True)
+            if_not_exists, name = read_if_not_exists(reader), read_relation_name(reader)
             return CreateSequence(name, read_sequence_options(reader), if_not_exists, is_temporary=bool(scope))
     return read_create_table(reader, start)
 
 
-def _read_alter(reader: UtilityReader, start: Token) -> DdlStatement | None:
-    if reader.next_is("table"):
-        reader.take()
+def _read_alter(reader: UtilityReader) -> DdlStatement | None:
+    if reader.accept("table"):
         return read_alter_table(reader)
-    if reader.next_is("sequence"):
-        reader.take()
-        name, if_exists = read_sequence_name(reader, new=False)
+    if reader.accept("sequence"):
+        if_exists, name = read_if_exists(reader), read_relation_name(reader)
         if reader.accept("rename", "to"):
             return AlterSequence(name, SequenceOptions(), if_exists, reader.name("a sequence name"))
         if reader.accept("set", "logged") or reader.accept("set", "unlogged"):
@@ -215,33 +219,6 @@ def _accept_index_setting(reader: UtilityReader) -> bool:
     return True
 
 
-def _read_comment(reader: UtilityReader, start: Token) -> DdlStatement:
-    return read_comment(reader)
-
-
-def _read_drop(reader: UtilityReader, start: Token) -> DdlStatement | None:
-    if reader.accept("table"):
-        names, if_exists, cascade = _read_dropped(reader)
-        return DropTable(names, if_exists, cascade)
-    if reader.accept("index"):
-        reader.accept("concurrently")
-        return DropIndex(*_read_dropped(reader))
-    if reader.accept("type"):
-        return DropType(*_read_dropped(reader))
-    if reader.accept("domain"):
-        return DropDomain(*_read_dropped(reader))
-    if reader.next_is("sequence"):
-        reader.take()
-        return DropSequence(*_read_dropped(reader))
-    if reader.next_is("view"):
-        reader.take()
-        return DropView(*_read_dropped(reader))
-    return None
-
-
-def _read_dropped(reader: UtilityReader) -> tuple[tuple[str, ...], bool, bool]:
-    """The names, whether IF EXISTS stands before them, and whether CASCADE stands behind."""
-    if_exists = read_if_exists(reader)
-    names = reader.list_of(read_relation_name)
-    behaviour = reader.accept_one_of("cascade", "restrict")
-    return tuple(names), if_exists, behaviour == "cascade"
+def _read_drop(reader: UtilityReader) -> DdlStatement | None:
+    kind = "index" if reader.accept("index", "concurrently") else reader.accept_one_of(*_DROPS)
+    return None if kind is None else _DROPS[kind](*read_dropped(reader, read_relation_name))

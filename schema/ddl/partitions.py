@@ -3,7 +3,7 @@
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.ddl.constraints import skip_expression, within
+from exdbsql.schema.ddl.constraints import skip_collated_expression
 from exdbsql.schema.ddl.indexes import read_key_expression
 from exdbsql.schema.ddl.names import read_relation_name
 from exdbsql.schema.ddl.storage import read_collation, read_qualified_name
@@ -70,22 +70,14 @@ def read_bound(reader: UtilityReader) -> Bound:
 
 
 def _read_values(reader: UtilityReader, *open_ends: str) -> tuple[str | Unbounded, ...]:
-    reader.expect("(")
-    values: list[str | Unbounded] = []
-    while not values or reader.accept(","):
-        word = reader.accept_token(*open_ends) if open_ends else None
-        values.append(Unbounded[word.value.upper()] if word else _read_value(reader))
-    reader.expect(")")
-    return tuple(values)
+    return tuple(reader.in_parentheses(lambda _: _read_value(reader, open_ends)))
 
 
-def _read_value(reader: UtilityReader) -> str:
+def _read_value(reader: UtilityReader, open_ends: tuple[str, ...]) -> str | Unbounded:
+    if word := reader.accept_one_of(*open_ends):
+        return Unbounded[word.upper()]
     token = reader.token()
-    start, end = skip_expression(reader)
-    while reader.next_is("collate"):
-        _, end = skip_expression(reader)
-    with within(reader, start):
-        text = check_expression(reader.slice(start, end), "", None, "partition bound")
+    text = reader.parsed(skip_collated_expression(reader), check_expression, "", None, "partition bound")
     if referenced_columns(text):
         raise reader.unsupported("a column reference in a partition bound expression", at=token)
     return text
@@ -95,8 +87,7 @@ def _read_hash_bound(reader: UtilityReader) -> Bound:
     reader.expect("(")
     numbers: dict[str, int] = {}
     while not numbers or reader.accept(","):
-        if (word := reader.accept_one_of("modulus", "remainder")) is None:
-            raise reader.error(expected="MODULUS or REMAINDER")
+        word = reader.expect_one_of("modulus", "remainder", expected="MODULUS or REMAINDER")
         if word in numbers:
             message = f"{word} for hash partition provided more than once"
             raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_OBJECT)

@@ -4,7 +4,6 @@ from typing import Final, cast
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.comments import read_comment_text
-from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
@@ -63,8 +62,9 @@ def _read_is_permissive(reader: UtilityReader) -> bool:
 def _read_command(reader: UtilityReader) -> Command:
     if not reader.accept("for"):
         return "ALL"
-    if (command := reader.accept_one_of("all", "select", "insert", "update", "delete")) is None:
-        raise reader.error(expected="ALL, SELECT, INSERT, UPDATE or DELETE")
+    command = reader.expect_one_of(
+        "all", "select", "insert", "update", "delete", expected="ALL, SELECT, INSERT, UPDATE or DELETE"
+    )
     return cast(Command, command.upper())
 
 
@@ -79,6 +79,4 @@ def _read_clauses(reader: UtilityReader) -> PolicyClauses:
 def _read_expression(reader: UtilityReader, *words: str) -> str | None:
     if not reader.accept(*words):
         return None
-    start, end = reader.inside_parentheses()
-    with within(reader, start):
-        return policy_expression(reader.slice(start, end))
+    return reader.parsed(reader.inside_parentheses(), policy_expression)

@@ -2,7 +2,6 @@
 
 from typing import Final, cast
 
-from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.lexer.identifiers import FUNCTION_NAME_WORDS, quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
@@ -126,9 +125,8 @@ def _read_default(reader: UtilityReader) -> str:
     start, depth = reader.start, 0
     while (token := reader.token()) is not None and not (depth == 0 and token.is_symbol(",", ")")):
         depth += reader.take().is_symbol("(", "[") - token.is_symbol(")", "]")
-    text = reader.slice(start, max(start, reader.end))
-    with within(reader, start):
-        return default_expression(text, None) or canonical_text(text)
+    span = start, max(start, reader.end)
+    return reader.parsed(span, lambda text: default_expression(text, None) or canonical_text(text))
 
 
 def read_type_text(reader: UtilityReader) -> str:

@@ -4,12 +4,12 @@ The rules that need the types of the arguments are in :mod:`exdbsql.schema.chang
 """
 
 import math
+from functools import partial
 from typing import Any, Final, Literal
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.aggregates import read_aggregate
-from exdbsql.schema.ddl.constraints import within
-from exdbsql.schema.ddl.names import read_if_exists
+from exdbsql.schema.ddl.names import read_dropped
 from exdbsql.schema.ddl.namespaces import read_setting_value
 from exdbsql.schema.ddl.operators import read_alter_operator, read_create_operator
 from exdbsql.schema.ddl.routine_names import (
@@ -28,7 +28,7 @@ from exdbsql.schema.model.ddl_statements import AlterRoutine, CreateRoutine, Ddl
 from exdbsql.schema.model.routines import INVALID_DEFINITION, Argument, Routine
 from exdbsql.schema.model.stored_calls import STATEMENT_WORDS
 from exdbsql.schema.syntax.parse import parse_expression, parse_statement
-from exdbsql.schema.syntax.reader import END
+from exdbsql.schema.syntax.reader import END, STRING
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 _FLAGS: Final[dict[tuple[str, ...], tuple[str, Any]]] = {
@@ -70,10 +70,7 @@ def read_routine_statement(reader: UtilityReader) -> DdlStatement | None:
         if reader.accept("alter", kind):
             return _read_alter(reader, kind)
         if reader.accept("drop", kind):
-            if_exists, names = read_if_exists(reader), [read_routine_name(reader, kind)]
-            while reader.accept(","):
-                names.append(read_routine_name(reader, kind))
-            return DropRoutine(tuple(names), if_exists, not reader.accept("restrict") and reader.accept("cascade"))
+            return DropRoutine(*read_dropped(reader, partial(read_routine_name, kind=kind)))
     return None
 
 
@@ -171,18 +168,15 @@ def _is_float(text: str) -> bool:
 
 def _read_definition(reader: UtilityReader, options: dict[str, Any]) -> tuple[str, str] | None:
     if reader.accept("language"):
-        is_string = (token := reader.token()) is not None and token.kind is TokenKind.STRING
-        return "language", reader.take().value if is_string else reader.name("a language")
+        return "language", reader.string() if reader.key == STRING else reader.name("a language")
     if not reader.accept("as"):
         return None
-    if (body := reader.token()) is None or body.kind is not TokenKind.STRING:
-        raise reader.error(expected="a string constant")
-    reader.take()
+    body = reader.string()
     if reader.next_is(","):
         language = options.get("language", "c")
         _require_language(language)
         raise _invalid(f'only one AS item needed for language "{language}"')
-    return "body", body.value
+    return "body", body
 
 
 def _read_setting(reader: UtilityReader, *, resets: bool) -> SettingChange:
@@ -222,10 +216,9 @@ def _read_body_part(reader: UtilityReader, *, is_expression: bool) -> str:
     start = reader.start
     while reader.key != END and not reader.next_is(";"):
         reader.take()
-    text = reader.slice(start, max(start, reader.end))
-    with within(reader, start):
-        (parse_expression if is_expression else parse_statement)(text)
-    return canonical_text(text)
+    span = start, max(start, reader.end)
+    reader.parsed(span, parse_expression if is_expression else parse_statement)
+    return canonical_text(reader.slice(*span))
 
 
 def _read_alter(reader: UtilityReader, kind: str) -> AlterRoutine:

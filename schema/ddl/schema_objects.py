@@ -1,11 +1,12 @@
 """Parses the statements on collations and statistics objects."""
 
+from operator import methodcaller
 from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.comments import read_comment_text
 from exdbsql.schema.ddl.indexes import read_key_expression
-from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_relation_name
+from exdbsql.schema.ddl.names import read_dropped, read_if_exists, read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.storage import read_collation_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
@@ -36,12 +37,7 @@ def read_object_statement(reader: UtilityReader) -> ddl.DdlStatement | None:
         if reader.accept("comment", "on", kind):
             return ddl.AlterObject(kind, reader.entry_name(part), {"comment": read_comment_text(reader)})
         if reader.accept("drop", kind):
-            if_exists, names = read_if_exists(reader), [reader.entry_name(part)]
-            while reader.accept(","):
-                names.append(reader.entry_name(part))
-            return ddl.DropObject(
-                kind, tuple(names), if_exists, not reader.accept("restrict") and reader.accept("cascade")
-            )
+            return ddl.DropObject(kind, *read_dropped(reader, methodcaller("entry_name", part)))
     return None
 
 

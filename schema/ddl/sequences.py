@@ -4,18 +4,11 @@ from dataclasses import replace
 from typing import Any
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_relation_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import Identity
 from exdbsql.schema.types.type_names import read_type
 from exdbsql.schema.types.utility_reader import UtilityReader
-
-
-def read_sequence_name(reader: UtilityReader, *, new: bool) -> tuple[str, bool]:
-    """The name behind CREATE (`new`), ALTER or DROP SEQUENCE, and whether IF [NOT] EXISTS stood before it."""
-    lenient = read_if_not_exists(reader) if new else read_if_exists(reader)
-    return read_relation_name(reader), lenient
 
 
 def read_sequence_options(
@@ -74,9 +67,7 @@ def _read_option(reader: UtilityReader, *, in_parentheses: bool, altering: bool)
     if not in_parentheses and reader.accept("as"):
         return "type", read_type(reader)
     if reader.accept("no"):
-        refused = reader.accept_one_of("minvalue", "maxvalue", "cycle")
-        if refused is None:
-            raise reader.error(expected="MINVALUE, MAXVALUE or CYCLE")
+        refused = reader.expect_one_of("minvalue", "maxvalue", "cycle", expected="MINVALUE, MAXVALUE or CYCLE")
         return {"minvalue": ("minimum", "NO"), "maxvalue": ("maximum", "NO"), "cycle": ("cycle", False)}[refused]
     if reader.accept("cycle"):
         return "cycle", True

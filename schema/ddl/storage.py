@@ -122,8 +122,7 @@ def accept_column_storage(reader: UtilityReader, *prefix: str) -> bool:
     """Consume an optional STORAGE or COMPRESSION clause that follows the keywords in `prefix`."""
     for clause, choices in (("storage", ("plain", "external", "extended", "main")), ("compression", ("pglz", "lz4"))):
         if reader.accept(*prefix, clause):
-            if not reader.accept_one_of(*choices, "default"):
-                raise reader.error(expected=f"{', '.join(choices).upper()} or DEFAULT")
+            reader.expect_one_of(*choices, "default", expected=f"{', '.join(choices).upper()} or DEFAULT")
             return True
     return False
 
@@ -158,8 +157,7 @@ def read_qualified_name(reader: UtilityReader, what: str) -> str:
 
 def accept_parameter_change(reader: UtilityReader) -> bool:
     """Consume an optional ``SET (...)`` or ``RESET (...)``."""
-    following = reader.token(1)
-    if following is None or not following.is_symbol("(") or not reader.accept_one_of("set", "reset"):
+    if reader.peek() != "(" or not reader.accept_one_of("set", "reset"):
         return False
     read_parameters(reader)
     return True

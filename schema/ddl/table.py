@@ -4,6 +4,7 @@ Typed tables and inheritance raise an error that names the feature.
 """
 
 from dataclasses import replace
+from itertools import chain
 from typing import Final
 
 from exdbsql.schema import sqlstate
@@ -12,7 +13,6 @@ from exdbsql.schema.ddl.constraints import (
     read_column_constraint,
     read_table_constraint,
     skip_expression,
-    within,
 )
 from exdbsql.schema.ddl.exclusions import next_is_exclusion, read_exclusion
 from exdbsql.schema.ddl.names import read_if_not_exists, read_relation_name
@@ -20,7 +20,7 @@ from exdbsql.schema.ddl.partitions import read_bound, read_partition_key, requir
 from exdbsql.schema.ddl.storage import accept_table_parameters, accept_tablespace
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.stored_names import is_temporary_name, temporary_name
-from exdbsql.schema.lexer.tokens import Token, TokenKind
+from exdbsql.schema.lexer.tokens import Token
 from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, SetDefault, SetNotNull, StorageSetting
 from exdbsql.schema.model.ddl_statements import CreatePartition, CreateTable, CreateTableLike, LikeClause
@@ -111,8 +111,8 @@ def read_create_table(reader: UtilityReader, create: Token) -> CreateTable | Non
             partition = replace(partition, actions=(*partition.actions, setting))
         return replace(partition, table=table, if_not_exists=if_not_exists, declares_kind=kind is not None)
     if clauses:
-        for _, begin, end in (*draft.checks, *draft.generated):
-            reader.slice(begin, end)  # Their names are resolved now, although their columns are not known yet.
+        for _, span in (*draft.checks, *draft.generated):
+            reader.slice(*span)  # Their names are resolved now, although their columns are not known yet.
         tail = reader.text[tail_start : reader.end]
         return CreateTableLike(table, if_not_exists, (), tuple(clauses), tuple(elements), head, tail)
     return CreateTable(table, if_not_exists, tuple(draft.sequences), exclusions=tuple(draft.exclusions))
@@ -156,8 +156,7 @@ def _read_options(
             counters=later.counters or parameters.counters,
         )
     _refuse_options(reader)
-    token = reader.token()
-    if token is not None and token.is_word("engine", "strict"):
+    if reader.key in ("engine", "strict"):
         raise reader.error(hint=f"The column list can be followed by {', '.join(k.value for k in TableKind)}.")
     return kind, parameters
 
@@ -171,9 +170,8 @@ def accept_storage(reader: UtilityReader) -> StorageSetting:
 
 
 def _refuse_options(reader: UtilityReader) -> None:
-    token = reader.token()
-    if token is not None and token.is_word(*_REFUSED_TABLE_OPTIONS):
-        raise reader.unsupported(_REFUSED_TABLE_OPTIONS[token.value])
+    if reader.key in _REFUSED_TABLE_OPTIONS:
+        raise reader.unsupported(_REFUSED_TABLE_OPTIONS[reader.key])
 
 
 def _read_elements(reader: UtilityReader, draft: TableDraft) -> tuple[list[str], list[LikeClause]]:
@@ -183,8 +181,7 @@ def _read_elements(reader: UtilityReader, draft: TableDraft) -> tuple[list[str],
     if reader.next_is("of"):
         raise reader.unsupported("CREATE TABLE ... " + reader.take().value.upper())
     reader.expect("(")
-    closing = reader.token()
-    is_empty = closing is not None and closing.is_symbol(")")
+    is_empty = reader.next_is(")")
     elements: list[str] = []
     clauses: list[LikeClause] = []
     while not is_empty:
@@ -223,11 +220,8 @@ def _read_partition_of(reader: UtilityReader, name: str) -> CreatePartition | No
     parent, draft = read_relation_name(reader), TableDraft(name)
     require_same_persistence(parent, name, "create")
     actions: list[AlterAction] = []
-    if reader.accept("("):
-        actions += _read_partition_element(reader, draft)
-        while reader.accept(","):
-            actions += _read_partition_element(reader, draft)
-        reader.expect(")")
+    if reader.next_is("("):
+        actions += chain(*reader.in_parentheses(lambda _: _read_partition_element(reader, draft)))
     actions += [*constraints_of(reader, draft), *(SetNotNull(column, not_null=True) for column in draft.not_null)]
     table = Table(0, name, TableKind.REPLICATED, ())
     return CreatePartition(table, parent=parent, bound=read_bound(reader), actions=tuple(actions), declares_kind=False)
@@ -248,9 +242,7 @@ def _read_partition_element(reader: UtilityReader, draft: TableDraft) -> list[Al
     while True:
         if "default" not in seen and reader.accept("default"):
             seen.add("default")
-            start, end = skip_expression(reader)
-            with within(reader, start):
-                actions.append(SetDefault(name, default_expression(reader.slice(start, end), None)))
+            actions.append(SetDefault(name, reader.parsed(skip_expression(reader), default_expression, None)))
         elif not read_column_constraint(reader, draft, seen):
             break
     if draft.generated or draft.sequences or draft.columns[-1].default:
@@ -262,9 +254,8 @@ def constraints_of(reader: UtilityReader, draft: TableDraft) -> tuple[AddConstra
     """What the draft holds, the columns of its expressions not yet checked."""
     found = [AddConstraint(draft.primary_key, primary=True)] if draft.primary_key else []
     found += [AddConstraint(key, primary=key.is_primary) for key in draft.uniques]
-    for name, start, end in draft.checks:
-        with within(reader, start):
-            check = Check(name, check_expression(reader.slice(start, end), draft.name, None))
+    for name, span in draft.checks:
+        check = Check(name, reader.parsed(span, check_expression, draft.name, None))
         found.append(AddConstraint(check, no_inherit=draft.no_inherit))
     return (*found, *map(AddConstraint, draft.foreign_keys))
 
@@ -272,9 +263,7 @@ def constraints_of(reader: UtilityReader, draft: TableDraft) -> tuple[AddConstra
 def _read_like_options(reader: UtilityReader) -> frozenset[str]:
     included: set[str] = set()
     while verb := reader.accept_one_of("including", "excluding"):
-        option = reader.accept_one_of("all", *_LIKE_OPTIONS)
-        if option is None:
-            raise reader.error(expected=f"{', '.join(_LIKE_OPTIONS).upper()} or ALL")
+        option = reader.expect_one_of("all", *_LIKE_OPTIONS, expected=f"{', '.join(_LIKE_OPTIONS).upper()} or ALL")
         named = set(_LIKE_OPTIONS) if option == "all" else {option}
         included = included | named if verb == "including" else included - named
     return frozenset(included)
@@ -297,9 +286,7 @@ def read_column(reader: UtilityReader, draft: TableDraft) -> None:
 
 
 def _read_column_type(reader: UtilityReader, draft: TableDraft, name: str) -> SqlType:
-    token = reader.token()
-    serial = _SERIAL.get(token.value) if token is not None and token.kind is TokenKind.WORD else None
-    if token is None or serial is None:
+    if (serial := _SERIAL.get(reader.key)) is None:
         return read_declared_type(reader)
     reader.take()
     draft.sequences.append((name, SequenceOptions(type=serial, serial=True)))
@@ -310,21 +297,19 @@ def _finish(reader: UtilityReader, draft: TableDraft, kind: Token | None) -> Tab
     """The table, once keys and expressions can be checked against all columns."""
     names = [column.name for column in draft.columns]
     for parts in draft.key_columns:
-        for position, (column, token) in enumerate(parts):
-            with reader.locating(token):
+        for position, (column, offset) in enumerate(parts):
+            with reader.locating(offset):
                 require_key_column(column, names, [before for before, _ in parts[:position]])
                 require_order(column, draft.columns[names.index(column)].type)
-    for column, token in draft.included:
-        with reader.locating(token):
+    for column, offset in draft.included:
+        with reader.locating(offset):
             require_key_column(column, names, ())
     checks = []
-    for name, start, end in draft.checks:
-        with within(reader, start):
-            checks.append(Check(name, check_expression(reader.slice(start, end), draft.name, names)))
-    generated = [name for name, _, _ in draft.generated]
-    for name, start, end in draft.generated:
-        with within(reader, start):
-            text = generated_expression(reader.slice(start, end), draft.name, names, generated)
+    for name, span in draft.checks:
+        checks.append(Check(name, reader.parsed(span, check_expression, draft.name, names)))
+    generated = [name for name, _ in draft.generated]
+    for name, span in draft.generated:
+        text = reader.parsed(span, generated_expression, draft.name, names, generated)
         position = names.index(name)
         draft.columns[position] = replace(draft.columns[position], generated=text)
     primary = draft.primary_key.columns if draft.primary_key else ()

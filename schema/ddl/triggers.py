@@ -3,7 +3,6 @@
 from typing import cast
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.foreign_keys import read_timing
 from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
 from exdbsql.schema.ddl.routine_names import read_function_parts, stored_routine
@@ -76,9 +75,7 @@ def _read_trigger(reader: UtilityReader, *, is_constraint: bool) -> Trigger:
     for_each_row = _read_level(reader, is_constraint=is_constraint)
     condition = None
     if reader.accept("when"):
-        start, end = reader.inside_parentheses()
-        with within(reader, start):
-            condition = trigger_condition(reader.slice(start, end))
+        condition = reader.parsed(reader.inside_parentheses(), trigger_condition)
     if not (reader.accept("execute", "function") or reader.accept("execute", "procedure")):
         raise reader.error(expected="EXECUTE FUNCTION")
     written = read_function_parts(reader)
@@ -103,8 +100,7 @@ def _read_events(reader: UtilityReader) -> tuple[tuple[Event, ...], tuple[str, .
             raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR, position=event.start, statement=reader.text)
         events.append(event.value.upper())
         if event.is_word("update") and reader.accept("of"):
-            while not columns or reader.accept(","):
-                columns.append(reader.name("a column"))
+            columns = reader.list_of(lambda _: reader.name("a column"))
     return tuple(one for one in EVENTS if one in events), tuple(columns)
 
 
@@ -132,9 +128,7 @@ def _read_level(reader: UtilityReader, *, is_constraint: bool) -> bool:
     if not reader.accept("for"):
         return False
     reader.accept("each")
-    if (level := reader.accept_one_of("row", "statement")) is None:
-        raise reader.error(expected="ROW or STATEMENT")
-    return level == "row"
+    return reader.expect_one_of("row", "statement", expected="ROW or STATEMENT") == "row"
 
 
 def _read_arguments(reader: UtilityReader) -> tuple[str, ...]:

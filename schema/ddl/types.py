@@ -3,11 +3,10 @@
 from typing import Final
 
 from exdbsql.schema.changes.type_rules import require_new_type
-from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_relation_name
+from exdbsql.schema.ddl.names import read_cascade, read_if_exists, read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.ranges import read_range
 from exdbsql.schema.ddl.storage import read_collation
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model.ddl_statements import (
     AddLabel,
     AlterType,
@@ -39,21 +38,15 @@ def read_create_type(reader: UtilityReader) -> CreateType:
         return CreateType(composite_type(name, _read_attributes(reader)))
     if reader.accept("as", "range"):
         return CreateType(read_range(reader, name))
-    if not reader.next_is("as", "enum"):
+    if not reader.accept("as", "enum"):
         raise reader.unsupported("a type other than an enum, a range or a composite type")
-    reader.accept("as", "enum")
     reader.expect("(")
     labels: list[str] = []
-    while not (not labels and reader.accept(")")):
-        label = reader.token()
-        if label is None or label.kind is not TokenKind.STRING:
-            raise reader.error(expected="a label in single quotes")
-        with reader.locating(label):
-            check_labels([*labels, reader.take().value])
-        labels.append(label.value)
-        if not reader.accept(","):
-            reader.expect(")")
-            break
+    while reader.accept(",") if labels else not reader.next_is(")"):
+        with reader.locating(reader.start):
+            labels.append(_read_label(reader))
+            check_labels(labels)
+    reader.expect(")")
     return CreateType(enum_type(name, labels))
 
 
@@ -115,9 +108,7 @@ def _read_attribute(reader: UtilityReader, name: str) -> Attribute:
 
 
 def _read_change(reader: UtilityReader) -> AttributeChange:
-    verb = reader.accept_one_of(*_VERBS)
-    if verb is None:
-        raise reader.error(expected="ADD, DROP or ALTER")
+    verb = reader.expect_one_of(*_VERBS, expected="ADD, DROP or ALTER")
     reader.expect("attribute")
     if_exists = verb == "drop" and read_if_exists(reader)
     name = reader.name("an attribute name")
@@ -125,11 +116,8 @@ def _read_change(reader: UtilityReader) -> AttributeChange:
         reader.accept("set", "data")
         reader.expect("type")
     new = None if verb == "drop" else _read_attribute(reader, name)
-    return AttributeChange(verb, name, new, if_exists, reader.accept_one_of("cascade", "restrict") == "cascade")
+    return AttributeChange(verb, name, new, if_exists, read_cascade(reader))
 
 
 def _read_label(reader: UtilityReader) -> str:
-    token = reader.token()
-    if token is None or token.kind is not TokenKind.STRING:
-        raise reader.error(expected="a label in single quotes")
-    return reader.take().value
+    return reader.string("a label in single quotes")

@@ -8,8 +8,7 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.alter import skip_to_next_action
-from exdbsql.schema.ddl.constraints import within
-from exdbsql.schema.ddl.names import read_column_names, read_relation_name
+from exdbsql.schema.ddl.names import read_located_columns, read_relation_name
 from exdbsql.schema.ddl.storage import read_parameters
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
@@ -35,10 +34,9 @@ def read_create_view(reader: UtilityReader, *, or_replace: bool, is_temporary: b
     """What follows CREATE [OR REPLACE] [TEMPORARY] [RECURSIVE] VIEW."""
     name = read_relation_name(reader)
     columns: list[str] = []
-    following = reader.token()
-    if following is not None and following.is_symbol("("):
-        for column, token in read_column_names(reader):
-            with reader.locating(token):
+    if reader.next_is("("):
+        for column, offset in read_located_columns(reader):
+            with reader.locating(offset):
                 require_new_column(column, columns)
             columns.append(column)
     elif is_recursive:
@@ -50,8 +48,7 @@ def read_create_view(reader: UtilityReader, *, or_replace: bool, is_temporary: b
     start = reader.start
     while reader.key != END and not any(reader.next_is(*words) for words in _CHECK_OPTIONS):
         reader.take()
-    with within(reader, start):
-        query = canonical_query(reader.slice(start, reader.end))
+    query = reader.parsed((start, reader.end), canonical_query)
     if clause := next((option for words, option in _CHECK_OPTIONS.items() if reader.accept(*words)), None):
         if check_option:
             raise _invalid('parameter "check_option" specified more than once')
@@ -82,9 +79,7 @@ def read_default_changes(reader: UtilityReader, name: str, if_exists: bool) -> S
         column, text = reader.name("a column name"), None
         if not reader.accept("drop", "default"):
             reader.expect("set", "default")
-            start, end = skip_to_next_action(reader)
-            with within(reader, start):
-                text = default_expression(reader.slice(start, end), None)
+            text = reader.parsed(skip_to_next_action(reader), default_expression, None)
         defaults.append((column, text))
     return SetViewOptions(name, {}, if_exists, defaults=tuple(defaults))
 

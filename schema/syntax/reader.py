@@ -148,10 +148,10 @@ class Reader:
                 raise self.error(expected=key.upper() if key.isalpha() else f'"{key}"')
             self.take()
 
-    def expect_one_of(self, *keys: str) -> str:
+    def expect_one_of(self, *keys: str, expected: str | None = None) -> str:
         """Consume and return one of these keywords, or raise a syntax error."""
         if self.key not in keys:
-            raise self.error(expected=" or ".join(keys).upper())
+            raise self.error(expected=expected or " or ".join(keys).upper())
         return self.take().value
 
     def expect_end(self) -> None:

@@ -363,9 +363,7 @@ def _interval_fields(reader: UtilityReader) -> str | None:
     first = reader.accept_one_of(*_INTERVAL_UNITS)
     if first is None or not reader.accept("to"):
         return first and first
-    last = reader.accept_one_of(*_INTERVAL_UNITS)
-    if last is None:
-        raise reader.error(expected="an interval field")
+    last = reader.expect_one_of(*_INTERVAL_UNITS, expected="an interval field")
     return f"{first} to {last}"
 
 

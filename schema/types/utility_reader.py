@@ -3,13 +3,16 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from types import MappingProxyType
+from typing import TypeVar
 
 from exdbsql.schema.errors import Error
 from exdbsql.schema.lexer.identifiers import NOT_A_NAME, check_name, quote_name
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, SEPARATOR, TEMPORARY_SCHEMA, temporary_name
 from exdbsql.schema.lexer.tokens import Token
-from exdbsql.schema.syntax.reader import END, NUMBER, Reader
+from exdbsql.schema.syntax.reader import END, NUMBER, STRING, Reader
 from exdbsql.schema.types.sql_types import SqlType
+
+T = TypeVar("T")
 
 
 class UtilityReader(Reader):
@@ -128,6 +131,22 @@ class UtilityReader(Reader):
             raise self.error(expected=what)
         return sign * int(self.take().value)
 
+    def string(self, what: str = "a string constant") -> str:
+        """Consume a string constant."""
+        return self.expect_one_of(STRING, expected=what)
+
+    def rest(self, what: str) -> str:
+        """Consume the rest of the statement, which must not be empty. Return its text."""
+        if self.key == END:
+            raise self.error(expected=what)
+        return self.slice(*self.skip_rest())
+
+    def skip_rest(self) -> tuple[int, int]:
+        """Consume the rest of the statement, and return its offsets."""
+        start = self.start
+        self.move_to(self.keys.index(END, self.at))
+        return start, self.end
+
     def inside_parentheses(self) -> tuple[int, int]:
         """Consumes a parenthesised group; gives the offsets of what is between the outer parentheses."""
         self.expect("(")
@@ -142,6 +161,14 @@ class UtilityReader(Reader):
     def slice(self, start: int, end: int) -> str:
         """The text between two offsets."""
         return self.text[start:end]
+
+    def parsed(self, span: tuple[int, int], parse: Callable[..., T], *arguments: object) -> T:
+        """Call `parse` with the text of a span. Its errors get their positions in the whole text."""
+        try:
+            return parse(self.slice(*span), *arguments)
+        except Error as problem:
+            problem.position, problem.statement = span[0] + (problem.position or 0), self.text
+            raise
 
     @contextmanager
     def locating(self, token: Token | int | None) -> Iterator[None]:

@@ -64,6 +64,7 @@ from exdbsql.common.result import Parameters
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.ddl.access import LOOKAHEAD, is_access_statement, read_oid
 from exdbsql.schema.ddl.comments import read_comment_text
+from exdbsql.schema.ddl.names import read_cascade
 from exdbsql.schema.ddl.storage import accept_tablespace
 from exdbsql.schema.ddl.table import accept_storage, accept_temporary, read_on_commit
 from exdbsql.schema.errors import ProgrammingError
@@ -75,7 +76,7 @@ from exdbsql.schema.lexer.tokens import Token, TokenKind, scan, tokenize
 from exdbsql.schema.model.conflict_policy import NO_POLICY, ConflictPolicy
 from exdbsql.schema.model.table import ErrorAction, OnCommit, StorageOption
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.syntax.reader import END
+from exdbsql.schema.syntax.reader import END, STRING
 from exdbsql.schema.types.sql_types import INTERVAL
 from exdbsql.schema.types.utility_reader import UtilityReader
 
@@ -396,9 +397,7 @@ def _set(reader: UtilityReader) -> Control:
     scope = reader.accept_one_of("session", "local")
     local = scope == "local"
     if reader.accept("transaction", "snapshot"):
-        if (token := reader.token()) is None or token.kind is not TokenKind.STRING:
-            raise reader.error(expected="the result of pg_export_snapshot() as a string constant")
-        return SetSnapshot(reader.take().value)
+        return SetSnapshot(reader.string("the result of pg_export_snapshot() as a string constant"))
     if reader.accept("transaction"):
         return SetModes(_modes(reader), for_session=False)
     if reader.accept("time", "zone"):
@@ -493,7 +492,7 @@ def _notify(reader: UtilityReader) -> Control:
     channel = reader.name("the name of a channel")
     if not reader.accept(","):
         return Notify(channel, "")
-    if (token := reader.token()) is None or token.kind is not TokenKind.STRING:
+    if reader.key != STRING:
         raise reader.error(hint="The payload must be a string constant. Use pg_notify() for other values.")
     return Notify(channel, reader.take().value)
 
@@ -516,9 +515,7 @@ def _truncate(reader: UtilityReader) -> Control:
     restart = reader.accept("restart", "identity")
     if not restart:
         reader.accept("continue", "identity")
-    cascade = reader.accept("cascade")
-    if not cascade:
-        reader.accept("restrict")
+    cascade = read_cascade(reader)
     return Truncate(tuple(map(".".join, tables)), restart, cascade, tuple(tables), tuple(only))
 
 
@@ -547,14 +544,13 @@ def _create_table_as(reader: UtilityReader) -> Control | None:
     if not reader.accept("table"):
         return None
     if_not_exists = reader.accept("if", "not", "exists")
-    token = reader.token()
-    if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
+    if not reader.is_label():
         return None
     parts = reader.dotted_name("the name of a table")
     name = ".".join(parts).removeprefix("public.")
     columns: list[str] = []
     if reader.accept("("):
-        while (token := reader.token()) is not None and token.kind in (TokenKind.WORD, TokenKind.QUOTED_NAME):
+        while reader.is_label():
             columns.append(reader.take().value)
             if not reader.accept(","):
                 break

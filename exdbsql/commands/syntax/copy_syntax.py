@@ -18,7 +18,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.syntax.reader import END
+from exdbsql.schema.syntax.reader import END, STRING
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 
@@ -67,7 +67,9 @@ def read_copy(reader: UtilityReader) -> Copy:
     else:
         parts = reader.dotted_name("the name of a table")
         columns = _column_list(reader) if reader.next_is("(") else ()
-    is_from = _direction(reader, may_be_from=not query)
+    is_from = not query and reader.accept("from")
+    if not is_from:
+        reader.expect_one_of("to", expected="TO" if query else "FROM or TO")
     file = _file(reader, is_from=is_from)
     with reader.locating(reader.start):
         options = options_of(_options(reader) | leading, is_from=is_from)
@@ -79,17 +81,8 @@ def _column_list(reader: UtilityReader) -> tuple[str, ...]:
     return tuple(reader.in_parentheses(lambda _: reader.name("the name of a column")))
 
 
-def _direction(reader: UtilityReader, *, may_be_from: bool) -> bool:
-    if may_be_from and reader.accept("from"):
-        return True
-    if not reader.accept("to"):
-        raise reader.error(expected="FROM or TO" if may_be_from else "TO")
-    return False
-
-
 def _file(reader: UtilityReader, *, is_from: bool) -> str | None:
-    token = reader.token()
-    if token is not None and token.kind is TokenKind.STRING:
+    if reader.key == STRING:
         return reader.take().value
     if reader.next_is("program"):
         raise reader.unsupported("COPY ... PROGRAM")
@@ -104,12 +97,7 @@ def _where(reader: UtilityReader, *, is_from: bool) -> str:
     if not is_from:
         raise reader.error(hint="WHERE clause not allowed with COPY TO; COPY (SELECT ...) TO has one.")
     reader.take()
-    start = reader.start
-    if reader.key == END:
-        raise reader.error(expected="a condition")
-    while reader.key != END:
-        reader.take()
-    return reader.slice(start, reader.end)
+    return reader.rest("a condition")
 
 
 # --- options -----------------------------------------------------------------------------------------------------------
@@ -127,7 +115,7 @@ def _options(reader: UtilityReader) -> dict[str, Any]:
 def _option_list(reader: UtilityReader) -> dict[str, Any]:
     reader.expect("(")
     given: dict[str, Any] = {}
-    while True:
+    while not given or reader.accept(","):
         at = reader.start
         name = _word_or_string(reader)
         read = _NEWER.get(name)
@@ -137,8 +125,6 @@ def _option_list(reader: UtilityReader) -> dict[str, Any]:
             if name in given:
                 raise repeated()
         given[name] = read(reader)
-        if not reader.accept(","):
-            break
     reader.expect(")")
     return given
 
@@ -181,10 +167,7 @@ def _names(reader: UtilityReader) -> tuple[str, ...]:
 
 
 def _string(reader: UtilityReader) -> str:
-    token = reader.token()
-    if token is None or token.kind is not TokenKind.STRING:
-        raise reader.error(expected="a string in quotes")
-    return reader.take().value
+    return reader.string("a string in quotes")
 
 
 def _word_or_string(reader: UtilityReader) -> str:

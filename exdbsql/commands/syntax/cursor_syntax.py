@@ -69,12 +69,7 @@ def read_declare(reader: UtilityReader) -> Declare:
     if not hold:
         reader.accept("without", "hold")
     reader.expect("for")
-    start = reader.start
-    if reader.key == END:
-        raise reader.error(expected="a query")
-    while reader.key != END:
-        reader.take()
-    query = reader.slice(start, reader.end)
+    query = reader.rest("a query")
     scroll = "scroll" in options if options & {"scroll", "no scroll"} else None
     return Declare(name, query, scroll, hold, "binary" in options, reader.text)
 
@@ -107,9 +102,7 @@ _PLACES: Final = {
 
 
 def _direction(reader: UtilityReader) -> tuple[str, int]:
-    following = reader.token(1)
-    alone = following is None or following.is_symbol(";")
-    if alone:  # FETCH name
+    if reader.peek() in (END, ";"):  # FETCH name
         return "forward", 1
     if place := reader.accept_one_of(*_PLACES):
         return _PLACES[place]

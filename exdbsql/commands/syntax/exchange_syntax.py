@@ -147,9 +147,7 @@ def _keep(reader: UtilityReader) -> str | None:
         return None
     reader.expect("conflict")
     reader.expect("keep")
-    if (side := reader.accept_one_of("source", "target")) is None:
-        raise reader.error(expected="SOURCE or TARGET")
-    return side
+    return reader.expect_one_of("source", "target", expected="SOURCE or TARGET")
 
 
 def _nodes(reader: UtilityReader) -> tuple[int, ...]:

@@ -28,7 +28,7 @@ def read_create_materialized(reader: UtilityReader) -> Materialize | None:
     if reader.next_is("("):
         if (token := reader.token(2)) is not None and token.value not in (",", ")"):
             return None
-        columns = tuple(column for column, _ in read_column_names(reader))
+        columns = read_column_names(reader)
     reader.accept("using", "heap")
     storage = accept_view_parameters(reader)
     accept_tablespace(reader)

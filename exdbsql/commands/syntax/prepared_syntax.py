@@ -61,47 +61,28 @@ def read_prepare(reader: UtilityReader) -> Prepare:
     if reader.next_is("transaction"):
         raise reader.unsupported("PREPARE TRANSACTION (two-phase commit)")
     name = reader.name("a name")
-    types: list[str] = []
-    if reader.accept("("):
-        while True:
-            types.append(_parameter_type(reader))
-            if not reader.accept(","):
-                break
-        reader.expect(")")
+    types = reader.in_parentheses(_parameter_type) if reader.next_is("(") else []
     reader.expect("as")
-    if reader.key == END:
-        raise reader.error(expected="a statement")
-    start = reader.start
-    while reader.key != END:
-        reader.take()
-    return Prepare(name, tuple(types), reader.slice(start, reader.end), source=reader.text)
+    return Prepare(name, tuple(types), reader.rest("a statement"), source=reader.text)
 
 
 def read_execute(reader: UtilityReader) -> Execute:
     """What follows EXECUTE."""
     name = reader.name("a name")
-    if not reader.next_is("("):
-        return Execute(name, ())
-    reader.take()
-    arguments: list[str] = []
-    depth, start = 0, reader.start
-    while True:
-        if reader.key == END:
-            raise reader.error(expected="a closing parenthesis")
-        token = reader.token()
-        assert token is not None
-        if depth == 0 and token.is_symbol(",", ")"):
-            arguments.append(reader.slice(start, token.start).strip())
-            reader.take()
-            if token.is_symbol(")"):
-                break
-            start = reader.start
-            continue
-        depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
-        reader.take()
-    if any(not argument for argument in arguments):
+    arguments = reader.in_parentheses(_argument) if reader.next_is("(") else []
+    if not all(arguments):
         raise reader.error(expected="a value")
     return Execute(name, tuple(arguments))
+
+
+def _argument(reader: UtilityReader) -> str:
+    depth, start = 0, reader.start
+    while depth or reader.key not in (",", ")"):
+        if reader.key == END:
+            raise reader.error(expected="a closing parenthesis")
+        token = reader.take()
+        depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
+    return reader.slice(start, reader.start).strip()
 
 
 def read_explain_execute(reader: UtilityReader) -> Execute | None:
