@@ -11,6 +11,7 @@ from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.stored_names import bare_name, split_name, stored_schema
 from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.model.access import ObjectKey, denied, schema_key
+from exdbsql.schema.model.object_errors import undefined_column
 from exdbsql.schema.model.partition_members import index_subtree_of
 from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.row_types import system_table
@@ -118,9 +119,7 @@ def _stored_name(relation: Relation, names: Names) -> str:
 def _check_columns(relation: Relation, name: str, names: Names) -> None:
     for column in relation.columns:
         if not (system_table(name) or names.dictionary.table(name)).has_column(column):
-            raise ProgrammingError(
-                f'column "{column}" of relation "{name}" does not exist', sqlstate=states.UNDEFINED_COLUMN
-            )
+            raise undefined_column(column, name)
 
 
 def read_vacuum(reader: UtilityReader) -> NoEffect:

@@ -25,7 +25,7 @@ from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
 from exdbsql.schema.changes.policy_changes import set_row_security
 from exdbsql.schema.changes.table_changes import with_own_sequence
 from exdbsql.schema.changes.trigger_changes import require_no_constraint_trigger, set_firing
-from exdbsql.schema.changes.type_rules import in_use, require_types
+from exdbsql.schema.changes.type_rules import require_types
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.stored_names import bare_name
@@ -62,6 +62,7 @@ from exdbsql.schema.model.expressions import (
     generated_expression,
     referenced_columns,
 )
+from exdbsql.schema.model.object_errors import in_use, wrong_kind
 from exdbsql.schema.model.parts import value_of, with_entries
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.stored_texts import StoredText, with_texts
@@ -79,7 +80,7 @@ def alter_table(dictionary: Dictionary, stmt: AlterTable) -> Dictionary:
         if stmt.if_exists and stmt.name not in dictionary.relation_names():
             return dictionary
         if stmt.name in dictionary.relation_names():
-            raise ProgrammingError(f'"{stmt.name}" is not a table', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+            raise wrong_kind(stmt.name, "a table")
     return _with_actions(dictionary, ordered(dictionary, stmt))
 
 
@@ -179,10 +180,8 @@ def _drop_column(dictionary: Dictionary, table: Table, action: DropColumn) -> Di
     for column in table.columns:
         if column.generated is not None and name in referenced_columns(column.generated) and column.name != name:
             if not action.cascade:
-                message = f"cannot drop column {name} of table {table.name} because other objects depend on it"
-                detail = f"generated column {column.name} depends on it"
-                code = sqlstate.DEPENDENT_OBJECTS_STILL_EXIST
-                raise ProgrammingError(message, sqlstate=code, detail=detail, hint="Use DROP COLUMN ... CASCADE.")
+                line = f"generated column {column.name} depends on it"
+                raise in_use(f"column {name} of table {table.name}", [line], "Use DROP COLUMN ... CASCADE.")
             dictionary = _drop_column(dictionary, table, DropColumn(column.name, cascade=True))
             table = dictionary.table(table.name)
     lost = [key for key in table.unique_keys if name in key.columns]

@@ -6,6 +6,7 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.model.ddl_actions import AddConstraint, AlterConstraint, UseIndex
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import wrong_kind
 from exdbsql.schema.model.table import CommentKey, IndexDef, Table, UniqueKey
 from exdbsql.schema.structures.copies import replace
 
@@ -32,7 +33,7 @@ def _usable_index(dictionary: Dictionary, table: Table, name: str) -> IndexDef:
     if dictionary.kind_of_relation(name) == "CONSTRAINT" or (index is not None and index.exclusion is not None):
         raise ProgrammingError(f'index "{name}" is already associated with a constraint', sqlstate=wrong_state)
     if index is None:
-        raise ProgrammingError(f'"{name}" is not an index', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+        raise wrong_kind(name, "an index")
     if index.table != table.name:
         raise ProgrammingError(f'index "{name}" does not belong to table "{table.name}"', sqlstate=wrong_state)
     for is_unfit, problem in (

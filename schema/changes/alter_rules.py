@@ -2,30 +2,25 @@
 
 from collections.abc import Iterable
 
-from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.foreign_key_rules import without_foreign_keys
-from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.table import Column, IndexDef, Table, UniqueKey
+from exdbsql.schema.model.object_errors import duplicate_column, in_use, undefined_column
+from exdbsql.schema.model.table import Column, ForeignKey, IndexDef, Table, UniqueKey
 from exdbsql.schema.model.table_rules import has_unique_key, index_expressions
 
 
 def column_of(table: Table, name: str) -> Column:
     """The column; ProgrammingError 42703 where there is none."""
     if not table.has_column(name):
-        message = f'column "{name}" of relation "{table.name}" does not exist'
-        hint = did_you_mean(name, table.column_names)
-        raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN, hint=hint)
+        raise undefined_column(name, table.name, table.column_names)
     return table.column(name)
 
 
 def require_missing_column(table: Table, name: str) -> None:
     """The table has no column of that name (42701)."""
     if table.has_column(name):
-        message = f'column "{name}" of relation "{table.name}" already exists'
-        raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_COLUMN)
+        raise duplicate_column(name, table.name)
 
 
 def indexes_using(dictionary: Dictionary, table: str, column: str) -> set[str]:
@@ -47,15 +42,8 @@ def require_unreferenced(
     kept = [set(key.columns) for key in table.unique_keys if set(key.columns) not in lost]
     for child, foreign_key in dictionary.referencing(table.name) if lost else ():
         columns = set(foreign_key.parent_columns)
-        if columns not in lost or columns in kept:
-            continue
-        if not cascade:
-            message = f"cannot drop a key of table {table.name} because other objects depend on it"
-            detail = f"constraint {foreign_key.name} on table {child.name} depends on it"
-            code = sqlstate.DEPENDENT_OBJECTS_STILL_EXIST
-            raise ProgrammingError(message, sqlstate=code, detail=detail, hint="Use CASCADE to drop it too.")
-        freed = without_foreign_keys(dictionary.tables[child.name], [foreign_key.name])
-        dictionary = dictionary.changed(tables=dictionary.tables.set(child.name, freed))
+        if columns in lost and columns not in kept:
+            dictionary = _without_reference(dictionary, child, foreign_key, f"a key of table {table.name}", cascade)
     return dictionary
 
 
@@ -65,13 +53,14 @@ def release_indexes(dictionary: Dictionary, names: set[str], *, cascade: bool) -
         kept = [other for other in dictionary.indexes_of(index.table) if other.name not in names]
         for child, key in dictionary.referencing(index.table) if index.unique else ():
             is_served = has_unique_key(dictionary.tables[key.parent], key.parent_columns, kept)
-            if is_served or set(key.parent_columns) != set(index.column_names):
-                continue
-            if not cascade:
-                message = f"cannot drop index {index.name} because other objects depend on it"
-                detail = f"constraint {key.name} on table {child.name} depends on it"
-                code = sqlstate.DEPENDENT_OBJECTS_STILL_EXIST
-                raise ProgrammingError(message, sqlstate=code, detail=detail, hint="Use CASCADE to drop it too.")
-            freed = without_foreign_keys(dictionary.tables[child.name], [key.name])
-            dictionary = dictionary.changed(tables=dictionary.tables.set(child.name, freed))
+            if not is_served and set(key.parent_columns) == set(index.column_names):
+                dictionary = _without_reference(dictionary, child, key, f"index {index.name}", cascade)
     return dictionary
+
+
+def _without_reference(dictionary: Dictionary, child: Table, key: ForeignKey, lost: str, cascade: bool) -> Dictionary:
+    if not cascade:
+        line = f"constraint {key.name} on table {child.name} depends on it"
+        raise in_use(lost, [line], "Use CASCADE to drop it too.")
+    freed = without_foreign_keys(dictionary.tables[child.name], [key.name])
+    return dictionary.changed(tables=dictionary.tables.set(child.name, freed))

@@ -12,13 +12,14 @@ from exdbsql.schema.bound.refs import type_ref
 from exdbsql.schema.changes.alter_changes import drop_column
 from exdbsql.schema.changes.cascades import without_uses_of_type
 from exdbsql.schema.changes.comment_moves import moved_comments
-from exdbsql.schema.changes.type_rules import check_composite, in_use
+from exdbsql.schema.changes.type_rules import check_composite
 from exdbsql.schema.changes.uses import Use, dependency_lines, described, entries_with, text_uses
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_actions import DropColumn
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import duplicate_column, in_use, undefined_column, wrong_kind
 from exdbsql.schema.model.parts import value_of
 from exdbsql.schema.model.row_types import relation_of, row_type_name
 from exdbsql.schema.model.search_path import find_type
@@ -59,18 +60,16 @@ def change_attributes(dictionary: Dictionary, old: SqlType, action: ddl.ChangeAt
 def with_attributes(old: SqlType, action: ddl.ChangeAttributes) -> Composite:
     """The type itself after the action. Raises ProgrammingError: 42809, 42701, 42703."""
     if not isinstance(old, Composite):
-        raise ProgrammingError(f'"{old.name}" is not a composite type', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+        raise wrong_kind(old.name, "a composite type")
     members = list(old.members)
     for verb, name, new, if_exists, _ in sorted(action.changes, key=lambda change: change.verb != "drop"):
         names = [one.name for one in members]
         if verb != "add" and name not in names:
             if if_exists:
                 continue
-            message = f'column "{name}" of relation "{old.name}" does not exist'
-            raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN)
+            raise undefined_column(name, old.name)
         if new is not None and verb != "alter" and new.name in names:
-            message = f'column "{new.name}" of relation "{old.name}" already exists'
-            raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_COLUMN)
+            raise duplicate_column(new.name, old.name)
         at = len(members) if verb == "add" else names.index(name)
         members[at : at + 1] = [] if new is None else [members[at]._replace(name=new.name) if verb == "rename" else new]
     return replace(old, members=tuple(members))

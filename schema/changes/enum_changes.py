@@ -3,14 +3,7 @@
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.comment_moves import renamed_comments
 from exdbsql.schema.changes.composite_changes import change_attributes, require_not_stored, with_attributes
-from exdbsql.schema.changes.type_rules import (
-    enum_of,
-    require_domain,
-    require_new_type,
-    tables_with_type,
-    type_missing,
-    type_names,
-)
+from exdbsql.schema.changes.type_rules import enum_of, require_domain, require_new_type, tables_with_type, type_names
 from exdbsql.schema.errors import ConflictError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean, quote_text
 from exdbsql.schema.model.ddl_statements import (
@@ -22,6 +15,7 @@ from exdbsql.schema.model.ddl_statements import (
     RenameType,
 )
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import undefined_type, wrong_kind
 from exdbsql.schema.model.search_path import find_type
 from exdbsql.schema.model.table import Column
 from exdbsql.schema.structures.copies import replace
@@ -41,7 +35,7 @@ def alter_type(dictionary: Dictionary, stmt: AlterType) -> Dictionary:
         message = f"{stmt.name} is a table's row type"
         raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE, hint="Use ALTER TABLE instead.")
     if old is None:
-        raise type_missing(stmt.name, dictionary.types)
+        raise undefined_type(stmt.name, dictionary.types)
     action = stmt.action
     if isinstance(action, ChangeAttributes):
         return change_attributes(dictionary, old, action)
@@ -71,7 +65,7 @@ def altered_type(old: SqlType, action: AddLabel | RenameLabel | RenameType | Cha
     if isinstance(action, ChangeAttributes):
         return with_attributes(old, action)
     if not old.is_enum:
-        raise ProgrammingError(f'"{old.name}" is not an enum', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+        raise wrong_kind(old.name, "an enum")
     if isinstance(action, RenameLabel):
         return enum_type(old.name, _with_renamed(labels, action))
     if action.label in labels and action.if_not_exists:

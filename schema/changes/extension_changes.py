@@ -12,8 +12,7 @@ from exdbsql.schema.changes.extension_uses import (
     without_dependents,
 )
 from exdbsql.schema.changes.ownership import require_schema
-from exdbsql.schema.changes.type_rules import in_use, require_no_such_type
-from exdbsql.schema.changes.uses import Use
+from exdbsql.schema.changes.type_rules import require_no_such_type
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.extensions.manifests import Manifest, extensions
 from exdbsql.schema.lexer.stored_names import bare_name, split_name, stored_name
@@ -21,6 +20,7 @@ from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey, database_key, denied, initial_acl
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.extensions import Extension
+from exdbsql.schema.model.object_errors import in_use
 from exdbsql.schema.structures.copies import replace
 
 
@@ -99,19 +99,15 @@ def _drop(dictionary: Dictionary, statement: ddl.DropExtension) -> Dictionary:
     for extension in [_owned(dictionary, name, statement.role) for name in dict.fromkeys(names)]:
         found = dependents(dictionary, extension.name)
         if found and not statement.cascade:
-            raise extension_in_use(dictionary, extension.name, found)
+            users = dict.fromkeys(described_dependent(dictionary, one) for one in found)
+            what = f"extension {extension.name}"
+            raise in_use(what, (f"{user} depends on {what}" for user in users))
         made = without_dependents(dictionary, found)
         access = made.access
         if _key(extension.name) in access.objects:
             access = replace(access, objects=access.objects.without([_key(extension.name)]))
         dictionary = made.changed(extensions=made.extensions.without([extension.name]), access=access)
     return dictionary
-
-
-def extension_in_use(dictionary: Dictionary, name: str, found: list[Use]) -> ProgrammingError:
-    """The error 2BP01."""
-    lines = (f"{described_dependent(dictionary, one)} depends on extension {name}" for one in found)
-    return in_use(f"extension {name}", list(dict.fromkeys(lines)))
 
 
 EXTENSION_CHANGES: Final[dict[type[ddl.DdlStatement], Callable[[Dictionary, Any], Dictionary]]] = {

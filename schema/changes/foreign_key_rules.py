@@ -6,6 +6,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import undefined_relation
 from exdbsql.schema.model.table import ForeignKey, IndexDef, Table
 from exdbsql.schema.model.table_rules import has_unique_key
 from exdbsql.schema.structures.copies import replace
@@ -36,8 +37,7 @@ def _complete(key: ForeignKey, table: Table, dictionary: Dictionary) -> ForeignK
         message = f'referenced relation "{key.parent}" is not a table'
         raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)
     if parent is None:
-        message = f'relation "{key.parent}" does not exist'
-        raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_TABLE, hint=did_you_mean(key.parent, tables))
+        raise undefined_relation(key.parent, tables)
     if parent.kind is not table.kind:
         message = f"{table.kind.value} table {table.name} cannot reference {parent.kind.value} table {parent.name}"
         hint = "A foreign key connects tables of the same kind."

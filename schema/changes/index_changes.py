@@ -9,6 +9,7 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.model.ddl_statements import AlterIndex, CreateIndex, DropIndex
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import required_by, wrong_kind
 from exdbsql.schema.model.table_rules import complete_index
 from exdbsql.schema.structures.copies import replace
 
@@ -50,11 +51,10 @@ def _refuse(dictionary: Dictionary, name: str, *, if_exists: bool) -> None:
     """Raises unless the index simply does not exist and need not."""
     index = dictionary.indexes.get(name)
     if (table := dictionary.table_of_key(name) if index is None else dictionary.tables[index.table]) is not None:
-        message = f"cannot drop index {name} because constraint {name} on table {table.name} requires it"
-        raise ProgrammingError(message, sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST)
+        raise required_by(f"index {name}", f"constraint {name} on table {table.name}")
     if name in dictionary.relation_names():
         right = f"Use DROP {dictionary.kind_of_relation(name)} to remove it."
-        raise ProgrammingError(f'"{name}" is not an index', sqlstate=sqlstate.WRONG_OBJECT_TYPE, hint=right)
+        raise wrong_kind(name, "an index", right)
     if not if_exists:
         message = f'index "{name}" does not exist'
         hint = did_you_mean(name, dictionary.indexes)

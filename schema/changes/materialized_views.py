@@ -3,29 +3,24 @@
 from collections.abc import Callable
 from typing import Any, Final
 
-from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.alter_changes import alter_table, with_table
 from exdbsql.schema.changes.object_changes import create_view
 from exdbsql.schema.changes.table_changes import create_table, drop_tables
-from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.ddl_actions import RenameColumn, RenameTable, StorageSetting
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import wrong_kind
 from exdbsql.schema.model.table import View
 from exdbsql.schema.structures.copies import replace
 
 _Change = Callable[[Dictionary, Any], Dictionary]
 
 
-def _wrong_kind(name: str, kind: str, hint: str | None = None) -> ProgrammingError:
-    return ProgrammingError(f'"{name}" is not a {kind}', sqlstate=sqlstate.WRONG_OBJECT_TYPE, hint=hint)
-
-
 def require_materialized_view(dictionary: Dictionary, name: str) -> None:
     """Raise 42809 if the name belongs to another kind of relation."""
     if name in dictionary.relation_names() and (name not in dictionary.tables or not dictionary.tables[name].query):
-        raise _wrong_kind(name, "materialized view")
+        raise wrong_kind(name, "a materialized view")
 
 
 def _create(dictionary: Dictionary, statement: ddl.CreateMaterializedView) -> Dictionary:
@@ -57,11 +52,11 @@ def require_applicable(dictionary: Dictionary, statement: ddl.DdlStatement) -> N
     """Raise 42809 if a statement for ordinary tables names a materialized view."""
     for name in statement.names if type(statement) is ddl.DropTable else ():
         if name in dictionary.tables and dictionary.tables[name].query:
-            raise _wrong_kind(name, "table", "Use DROP MATERIALIZED VIEW to remove a materialized view.")
+            raise wrong_kind(name, "a table", "Use DROP MATERIALIZED VIEW to remove a materialized view.")
     if isinstance(statement, ddl.AlterTable) and (table := dictionary.tables.get(statement.name)) and table.query:
         for action in statement.actions:
             if not isinstance(action, (RenameTable, RenameColumn, StorageSetting)):
-                raise _wrong_kind(table.name, "table", "The query defines the columns of a materialized view.")
+                raise wrong_kind(table.name, "a table", "The query defines the columns of a materialized view.")
 
 
 def require_ordinary_parents(before: Dictionary, dictionary: Dictionary) -> None:
@@ -69,4 +64,4 @@ def require_ordinary_parents(before: Dictionary, dictionary: Dictionary) -> None
     for _, table in changed_tables(before, dictionary) if ("materialized",) in dictionary.structure.entries else ():
         for key in () if table is None else table.foreign_keys:
             if dictionary.tables[key.parent].query is not None:
-                raise _wrong_kind(key.parent, "table")
+                raise wrong_kind(key.parent, "a table")

@@ -10,7 +10,6 @@ from exdbsql.schema.changes.ownership import members_of, relation_key, require_s
 from exdbsql.schema.changes.routine_drops import without_routines
 from exdbsql.schema.changes.routine_entries import routines_in
 from exdbsql.schema.changes.schema_objects import with_moved_objects
-from exdbsql.schema.changes.type_rules import type_missing
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import (
     PUBLIC_SCHEMA,
@@ -25,6 +24,7 @@ from exdbsql.schema.lexer.stored_names import (
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import SUPERUSER, Access, ObjectKey, database_key, denied, initial_acl, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import in_use, undefined_relation, undefined_type, wrong_kind
 from exdbsql.schema.model.oids import RESERVED_DATABASES
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS, described_entry
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
@@ -107,12 +107,7 @@ def _drop_schemas(dictionary: Dictionary, statement: ddl.DropSchema) -> Dictiona
         entries = _optional_entries(dictionary, "schema", {name})
         members += [described_entry(part, key) for part, key in entries if OPTIONAL_PARTS[part].drop]
         if members and not statement.cascade:
-            raise ProgrammingError(
-                f"cannot drop schema {name} because other objects depend on it",
-                sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
-                detail="\n".join(f"{key} depends on schema {name}" for key in members),
-                hint="Use DROP ... CASCADE to drop the dependent objects too.",
-            )
+            raise in_use(f"schema {name}", (f"{key} depends on schema {name}" for key in members))
     return _without_schemas(dictionary, gone) if gone else dictionary
 
 
@@ -183,15 +178,15 @@ def _moved_object(dictionary: Dictionary, statement: ddl.SetSchema) -> ObjectKey
     name = statement.name
     if statement.kind in ("type", "domain"):
         if name not in dictionary.types:
-            raise type_missing(name, dictionary.types)
+            raise undefined_type(name, dictionary.types)
         return ObjectKey("type", name)
     key = relation_key(dictionary, name)
     if key is None:
         if statement.if_exists:
             return None
-        raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
+        raise undefined_relation(name)
     if key.name != name or statement.kind not in ("table", key.kind):
-        raise ProgrammingError(f'"{name}" is not a {statement.kind}', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+        raise wrong_kind(name, f"a {statement.kind}")
     if key.kind == "sequence" and dictionary.sequences[name].owned_by:
         raise NotSupportedError("cannot move an owned sequence into another schema")
     return key

@@ -13,7 +13,6 @@ from exdbsql.schema.changes.type_rules import (
     require_domain,
     require_new_type,
     require_no_such_type,
-    type_missing,
     type_names,
 )
 from exdbsql.schema.errors import ProgrammingError
@@ -31,6 +30,13 @@ from exdbsql.schema.model.ddl_statements import (
     NoEffect,
 )
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import (
+    required_by,
+    undefined_column,
+    undefined_relation,
+    undefined_type,
+    wrong_kind,
+)
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.sequences import altered_sequence, made_sequence
 from exdbsql.schema.model.table import CommentKey, Sequence
@@ -56,10 +62,9 @@ def drop_types(dictionary: Dictionary, stmt: DropType) -> Dictionary:
     for name in stmt.names:
         if name not in gone and (name in dictionary.tables or name in dictionary.views):
             kind = dictionary.kind_of_relation(name).lower()
-            message = f"cannot drop type {name} because {kind} {name} requires it"
-            raise ProgrammingError(message, sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST)
+            raise required_by(f"type {name}", f"{kind} {name}")
         if name not in gone and not stmt.if_exists:
-            raise type_missing(name, dictionary.types)
+            raise undefined_type(name, dictionary.types)
     if not gone:
         return dictionary
     for name in gone:
@@ -104,8 +109,7 @@ def _with_owner(dictionary: Dictionary, sequence: Sequence, owner: tuple[str, ..
         return replace(sequence, owned_by=None)
     table, column = owner
     if not dictionary.table(table).has_column(column):
-        message = f'column "{column}" of relation "{table}" does not exist'
-        raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN)
+        raise undefined_column(column, table)
     return replace(sequence, owned_by=(table, column))
 
 
@@ -123,8 +127,7 @@ def drop_sequences(dictionary: Dictionary, stmt: DropSequence) -> Dictionary:
     for name in sorted(gone):
         if _is_identity(dictionary, dictionary.sequences[name]):
             table, column = dictionary.sequences[name].owned_by or ("", "")
-            message = f"cannot drop sequence {name} because column {column} of table {table} requires it"
-            raise ProgrammingError(message, sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST)
+            raise required_by(f"sequence {name}", f"column {column} of table {table}")
     if stmt.cascade:
         dictionary = without_defaults_from(dictionary, gone)
     return dictionary.changed(sequences=dictionary.sequences.without(gone)) if gone else dictionary
@@ -142,9 +145,7 @@ def create_view(dictionary: Dictionary, stmt: CreateView) -> Dictionary:
         if relation.startswith("pg_") and relation != name:  # The binder looks for it among the system catalogs.
             continue
         if relation not in dictionary.tables and (relation not in dictionary.views or relation == name):
-            message = f'relation "{relation}" does not exist'
-            hint = did_you_mean(relation, (*dictionary.tables, *dictionary.views))
-            raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_TABLE, hint=hint)
+            raise undefined_relation(relation, (*dictionary.tables, *dictionary.views))
     if read_relations(stmt.view.query) & views_reading(dictionary, {name}):
         message = f"view {name} would read itself through another view"
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
@@ -167,7 +168,7 @@ def _require_known(dictionary: Dictionary, missing: set[str], what: str, known: 
 
 def _missing(dictionary: Dictionary, name: str, what: str, known: Iterable[str]) -> ProgrammingError:
     if name in dictionary.relation_names():
-        return ProgrammingError(f'"{name}" is not a {what}', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+        return wrong_kind(name, f"a {what}")
     message = f'{what} "{name}" does not exist'
     return ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_TABLE, hint=did_you_mean(name, known))
 
@@ -199,5 +200,5 @@ def _nothing_to_comment(dictionary: Dictionary, key: CommentKey) -> ProgrammingE
         code = sqlstate.UNDEFINED_COLUMN if key.kind == "COLUMN" else sqlstate.UNDEFINED_OBJECT
         return ProgrammingError(message, sqlstate=code)
     if key.kind == "TYPE":
-        return type_missing(key.name, dictionary.types)
+        return undefined_type(key.name, dictionary.types)
     return _missing(dictionary, key.name, key.kind.lower(), ())

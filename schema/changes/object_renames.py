@@ -9,10 +9,11 @@ from exdbsql.schema.changes.comment_moves import moved_comments, renamed_comment
 from exdbsql.schema.changes.exclusion_changes import rename_exclusion
 from exdbsql.schema.changes.type_rules import require_no_such_type
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.lexer.identifiers import check_name, did_you_mean
+from exdbsql.schema.lexer.identifiers import check_name
 from exdbsql.schema.model.ddl_actions import RenameConstraint
 from exdbsql.schema.model.ddl_statements import AlterIndex, AlterSequence, AlterView
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import duplicate_column, undefined_relation, wrong_kind
 from exdbsql.schema.model.table import CommentKey, View
 from exdbsql.schema.model.table_rules import require_new_relation
 from exdbsql.schema.structures.copies import replace
@@ -39,8 +40,7 @@ def _rename_view_column(dictionary: Dictionary, view: View, old: str, new: str) 
     if old not in names:
         raise ProgrammingError(f'column "{old}" does not exist', sqlstate=sqlstate.UNDEFINED_COLUMN)
     if new in names:
-        message = f'column "{new}" of relation "{view.name}" already exists'
-        raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_COLUMN)
+        raise duplicate_column(new, view.name)
     defaults = tuple(sorted((new if name == old else name, text) for name, text in view.defaults))
     renamed = replace(view, columns=tuple(new if name == old else name for name in names), defaults=defaults)
     comments = moved_comments(dictionary, {CommentKey("COLUMN", view.name, old): CommentKey("COLUMN", view.name, new)})
@@ -58,15 +58,10 @@ def _renamed(dictionary: Dictionary, stmt: Any, kind: str) -> Dictionary:
     holders = getattr(dictionary, part)
     if stmt.name not in holders:
         if stmt.name in dictionary.relation_names():
-            message, code = (
-                f'"{stmt.name}" is not {"an" if kind == "INDEX" else "a"} {kind.lower()}',
-                sqlstate.WRONG_OBJECT_TYPE,
-            )
-            raise ProgrammingError(message, sqlstate=code)
+            raise wrong_kind(stmt.name, "an index" if kind == "INDEX" else f"a {kind.lower()}")
         if stmt.if_exists:
             return dictionary
-        hint = did_you_mean(stmt.name, holders)
-        raise ProgrammingError(f'relation "{stmt.name}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE, hint=hint)
+        raise undefined_relation(stmt.name, holders)
     check_name(stmt.new_name)
     require_new_relation(stmt.new_name, dictionary.relation_names())
     if kind != "INDEX":  # which is of no type

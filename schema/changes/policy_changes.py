@@ -13,6 +13,7 @@ from exdbsql.schema.model.access import PUBLIC, schema_key
 from exdbsql.schema.model.ddl_actions import SetRowSecurity
 from exdbsql.schema.model.dependencies import textual_terms
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import wrong_kind
 from exdbsql.schema.model.policies import Policy, RoleKeyword, RowSecurity, policy_query
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.stored_texts import StoredText
@@ -31,7 +32,7 @@ def set_row_security(dictionary: Dictionary, table: Table, action: SetRowSecurit
 def _require_table(dictionary: Dictionary, name: str) -> None:
     is_other = name not in dictionary.tables and name in dictionary.relation_names()
     if is_other or dictionary.table(name).query is not None:
-        raise ProgrammingError(f'"{bare_name(name)}" is not a table', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+        raise wrong_kind(bare_name(name), "a table")
 
 
 def _existing(dictionary: Dictionary, statement: ddl.PolicyStatement) -> Policy:

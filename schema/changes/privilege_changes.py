@@ -15,7 +15,6 @@ from exdbsql.schema.changes.routine_entries import routines_in
 from exdbsql.schema.changes.schema_objects import object_key
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.extensions.manifests import listing
-from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.stored_names import (
     PUBLIC_SCHEMA,
     SYSTEM_SCHEMAS,
@@ -55,6 +54,7 @@ from exdbsql.schema.model.ddl_statements import (
 )
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.large_objects import missing_object
+from exdbsql.schema.model.object_errors import undefined_relation, undefined_type
 from exdbsql.schema.model.routine_lookup import find_routine, matching
 from exdbsql.schema.model.schema_objects import PARTS
 from exdbsql.schema.notices import Notice
@@ -147,7 +147,7 @@ class _Changes(RoleChanges):
         if kind in PARTS:
             return object_key(self.dictionary, kind, name)
         if kind == "type" and name not in self.dictionary.types:
-            raise ProgrammingError(f'type "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT)
+            raise undefined_type(name)
         if kind == "language":
             return language_key(self._database, _trusted_language(name))
         if kind == "schema":
@@ -157,8 +157,7 @@ class _Changes(RoleChanges):
         key = relation_key(self.dictionary, name)
         if key is None:
             refuse_system_relation(name, "changing the privileges of")
-            hint = did_you_mean(name, self.dictionary.relation_names())
-            raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE, hint=hint)
+            raise undefined_relation(name, self.dictionary.relation_names())
         if key.name != name or kind not in ("table", key.kind):
             raise ProgrammingError(f'"{name}" is not of the kind {kind.upper()}', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
         return key

@@ -15,6 +15,7 @@ from exdbsql.schema.changes.type_rules import require_new_type, type_names
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name, schema_of, sibling_name
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import required_by
 from exdbsql.schema.model.routine_lookup import difference_function
 from exdbsql.schema.model.routine_types import user_type_text
 from exdbsql.schema.model.routines import Argument, Routine
@@ -73,9 +74,8 @@ def with_multiranges(dictionary: Dictionary, names: Sequence[str]) -> tuple[str,
     ranges = [one for one in map(dictionary.types.get, names) if isinstance(one, RangeType)]
     for one in ranges:
         if one.range.name not in names:
-            message = f"cannot drop type {one.name} because type {one.partner_name} requires it"
             hint = f"You can drop type {one.partner_name} instead."
-            raise ProgrammingError(message, sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST, hint=hint)
+            raise required_by(f"type {one.name}", f"type {one.partner_name}", hint)
     return tuple(dict.fromkeys([*names, *(one.partner_name for one in ranges)]))
 
 

@@ -2,16 +2,15 @@
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
-from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.policy_entries import with_policy
 from exdbsql.schema.changes.routine_entries import current, with_routines, with_triggers
 from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.changes.uses import Use, all_uses, dependency_lines, uses_of
-from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import ROUTINE_KINDS, ObjectKey
 from exdbsql.schema.model.ddl_actions import AlterAction, DropColumn, DropConstraint, SetDefault
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import in_use
 from exdbsql.schema.model.policies import Policy
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.triggers import Trigger
@@ -60,13 +59,7 @@ def require_unused(dictionary: Dictionary, uses: Mapping[str, Sequence[Use]]) ->
     lines = dependency_lines(dictionary, uses)
     if lines:
         one, *others = uses
-        what = "desired object(s) because other objects depend on them" if others else f"{one} because other objects depend on it"  # fmt: skip
-        raise ProgrammingError(
-            f"cannot drop {what}",
-            sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
-            detail="\n".join(lines),
-            hint="Use DROP ... CASCADE to drop the dependent objects too.",
-        )
+        raise in_use(None if others else one, lines)
 
 
 def without_uses(dictionary: Dictionary, uses: Iterable[Use]) -> Dictionary:

@@ -2,17 +2,16 @@
 
 from collections.abc import Container
 
-from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.refs import Ref
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.exclusion_changes import add_exclusion
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys, without_foreign_keys
-from exdbsql.schema.changes.type_rules import in_use, require_no_such_type, require_types
+from exdbsql.schema.changes.type_rules import require_no_such_type, require_types
 from exdbsql.schema.changes.uses import dependency_lines, text_uses
-from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.lexer.identifiers import combined_name, did_you_mean, quote_name, quote_text
+from exdbsql.schema.lexer.identifiers import combined_name, quote_name, quote_text
 from exdbsql.schema.model.ddl_statements import CreateTable, DropTable
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import in_use, undefined_relation, wrong_kind
 from exdbsql.schema.model.partition_references import keys_to_rows
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.sequences import SequenceOptions, made_sequence
@@ -89,12 +88,10 @@ def _require_may_be_missing(dictionary: Dictionary, name: str, if_exists: bool) 
     if name in dictionary.relation_names():
         found = dictionary.kind_of_relation(name)
         hint = f"Use DROP {found} to remove it." if found != "CONSTRAINT" else None
-        raise ProgrammingError(f'"{name}" is not a table', sqlstate=sqlstate.WRONG_OBJECT_TYPE, hint=hint)
+        raise wrong_kind(name, "a table", hint)
     if not if_exists:
         refuse_system_relation(name, "dropping")
-        message = f'relation "{name}" does not exist'
-        hint = did_you_mean(name, dictionary.tables)
-        raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_TABLE, hint=hint)
+        raise undefined_relation(name, dictionary.tables)
 
 
 def _references(dictionary: Dictionary, gone: set[str]) -> dict[str, list[str]]:

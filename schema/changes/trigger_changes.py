@@ -11,6 +11,7 @@ from exdbsql.schema.model.access import ObjectKey, schema_key
 from exdbsql.schema.model.ddl_actions import SetFiring
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import row_references
+from exdbsql.schema.model.object_errors import required_by, undefined_column
 from exdbsql.schema.model.routine_lookup import find_routine, written_name
 from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.model.table import Table
@@ -148,8 +149,7 @@ def _check_condition(trigger: Trigger, table: Table | None) -> None:
 def _check_columns(trigger: Trigger, table: Table | None) -> None:
     for name in trigger.columns:
         if table is not None and not table.has_column(name):
-            message = f'column "{name}" of relation "{table.name}" does not exist'
-            raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN)
+            raise undefined_column(name, table.name)
         if trigger.columns.count(name) > 1:
             raise ProgrammingError(f'column "{name}" specified more than once', sqlstate=sqlstate.DUPLICATE_COLUMN)
 
@@ -167,11 +167,7 @@ def require_no_constraint_trigger(dictionary: Dictionary, table: Table, name: st
     found, _ = _split(dictionary, table.name, name)
     if found is not None and found.is_constraint:
         what = f"{name} on table {bare_name(table.name)}"
-        raise ProgrammingError(
-            f"cannot drop constraint {what} because trigger {what} requires it",
-            sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
-            hint=f"You can drop trigger {what} instead.",
-        )
+        raise required_by(f"constraint {what}", f"trigger {what}", f"You can drop trigger {what} instead.")
 
 
 def rename_trigger(dictionary: Dictionary, statement: ddl.AlterTrigger) -> Dictionary:

@@ -1,12 +1,13 @@
 """Checks the dependencies between user-defined types and the objects that use them."""
 
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Container, Mapping
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ConflictError, NotSupportedError, ProgrammingError
-from exdbsql.schema.lexer.identifiers import check_name, did_you_mean
+from exdbsql.schema.lexer.identifiers import check_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_types
+from exdbsql.schema.model.object_errors import undefined_type, wrong_kind
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.model.search_path import find_type
@@ -88,31 +89,17 @@ def _require_storable(declared: SqlType, owner: str, dictionary: Dictionary) -> 
         if found is not None and found != one and one.is_composite:
             raise ConflictError(f'type "{name}" was changed after the statement was read', hint="Run it again.")
         if found != one:
-            raise type_missing(one.name, dictionary.types)
+            raise undefined_type(one.name, dictionary.types)
 
 
 def require_domain(name: str, types: Mapping[str, SqlType]) -> Domain:
     """The domain of this name (42704, 42809)."""
     found = types.get(name)
     if found is None:
-        raise type_missing(name, types)
+        raise undefined_type(name, types)
     if not isinstance(found, Domain):
-        raise ProgrammingError(f'"{name}" is not a domain', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+        raise wrong_kind(name, "a domain")
     return found
-
-
-def type_missing(name: str, types: Iterable[str]) -> ProgrammingError:
-    """The error for a type that does not exist (42704)."""
-    message = f'type "{name}" does not exist'
-    return ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT, hint=did_you_mean(name, types))
-
-
-def in_use(dropped: str, lines: list[str]) -> ProgrammingError:
-    """The error for an object that others depend on (2BP01)."""
-    message = f"cannot drop {dropped} because other objects depend on it"
-    hint = "Use DROP ... CASCADE to drop the dependent objects too."
-    state = sqlstate.DEPENDENT_OBJECTS_STILL_EXIST
-    return ProgrammingError(message, sqlstate=state, detail="\n".join(lines), hint=hint)
 
 
 def enum_of(sql_type: SqlType) -> SqlType | None:

@@ -1,9 +1,8 @@
 """Changes the options and the column defaults of views."""
 
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import undefined_relation, wrong_kind
 from exdbsql.schema.structures.copies import replace
 
 
@@ -12,10 +11,10 @@ def set_view_options(dictionary: Dictionary, statement: ddl.SetViewOptions) -> D
     name, access = statement.name, dictionary.access
     if (view := dictionary.views.get(name)) is None:
         if name in dictionary.relation_names():
-            raise ProgrammingError(f'"{name}" is not a view', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+            raise wrong_kind(name, "a view")
         if statement.if_exists:
             return dictionary
-        raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
+        raise undefined_relation(name)
     options = access.view_options - {(name, option) for option in statement.options}
     options |= {(name, option) for option, on in statement.options.items() if on}
     defaults = dict((*view.defaults, *statement.defaults))

@@ -4,7 +4,7 @@ from dataclasses import replace
 from itertools import count
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.changes.type_rules import require_domain, type_missing
+from exdbsql.schema.changes.type_rules import require_domain
 from exdbsql.schema.ddl.constraints import skip_expression
 from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
 from exdbsql.schema.ddl.storage import read_collation
@@ -17,6 +17,7 @@ from exdbsql.schema.model.expressions import (
     check_expression,
     default_expression,
 )
+from exdbsql.schema.model.object_errors import undefined_type
 from exdbsql.schema.model.references import referenced_relations
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
@@ -50,7 +51,7 @@ def read_alter_domain(reader: UtilityReader) -> AlterDomain | AlterType:
     with reader.locating(reader.token()):
         found = reader.user_type(is_built_in)
         if found is None:
-            raise type_missing(".".join(reader.dotted_name()), ())
+            raise undefined_type(".".join(reader.dotted_name()), ())
         domain = require_domain(found.name, {found.name: found})
     if reader.accept("rename", "to"):
         return AlterType(domain.name, RenameType(reader.name("a domain name")))

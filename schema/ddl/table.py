@@ -25,6 +25,7 @@ from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, SetDefault, SetNotNull, StorageSetting
 from exdbsql.schema.model.ddl_statements import CreatePartition, CreateTable, CreateTableLike, LikeClause
 from exdbsql.schema.model.expressions import check_expression, default_expression, generated_expression
+from exdbsql.schema.model.object_errors import undefined_column
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import Check, Column, OnCommit, Table, TableKind
 from exdbsql.schema.model.table_rules import (
@@ -208,8 +209,7 @@ def _apply_not_null(draft: TableDraft) -> None:
     positions = {column.name: at for at, column in enumerate(draft.columns)}
     for name in draft.not_null:
         if name not in positions:
-            message = f'column "{name}" of relation "{draft.name}" does not exist'
-            raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN)
+            raise undefined_column(name, draft.name)
         draft.columns[positions[name]] = replace(draft.columns[positions[name]], not_null=True)
 
 

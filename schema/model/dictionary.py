@@ -19,9 +19,6 @@ from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field
 from typing import Any, Final, Self
 
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, without_prefixes
 from exdbsql.schema.model.access import INITIAL_ACCESS, Access
 from exdbsql.schema.model.ddl_statements import (
@@ -32,6 +29,7 @@ from exdbsql.schema.model.difference import SIDES, Definitions, Sides, differenc
 from exdbsql.schema.model.extensions import Extension
 from exdbsql.schema.model.layouts import NO_LAYOUTS, Layouts
 from exdbsql.schema.model.lookups import Lookup, Term
+from exdbsql.schema.model.object_errors import undefined_relation
 from exdbsql.schema.model.oids import Oids, SeedKey
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS, described_entry
 from exdbsql.schema.model.parts import Entry, changed_entries, changed_optional_entries, parts_of
@@ -194,8 +192,7 @@ class Dictionary(ABC):
         """The table called `name`. Raises ProgrammingError 42P01 if it does not exist."""
         found = self.tables.get(name)
         if found is None:
-            message = f'relation "{name}" does not exist'
-            raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_TABLE, hint=did_you_mean(name, self.tables))
+            raise undefined_relation(name, self.tables)
         return found
 
     def table_by_id(self, table_id: int) -> Table | None:

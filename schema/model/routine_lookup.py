@@ -3,11 +3,11 @@
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, split_name
 from exdbsql.schema.lexer.tokens import tokenize
 from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import undefined_column, undefined_type
 from exdbsql.schema.model.routine_types import POLYMORPHIC, shown_type, user_type_name, user_type_text
 from exdbsql.schema.model.routines import Argument, Routine, RoutineName
 from exdbsql.schema.model.row_types import system_table
@@ -24,15 +24,13 @@ def resolved_type(dictionary: Dictionary, text: str) -> str:
         if relation in dictionary.views:
             raise NotSupportedError("%TYPE of a view's column in the signature of a routine is not supported")
         if not (table := system_table(relation) or dictionary.table(relation)).has_column(name):
-            message = f'column "{name}" of relation "{relation}" does not exist'
-            raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN)
+            raise undefined_column(name, relation)
         column = table.column(name)
         if (own := user_type(column)) is None:
             return stored_type_sql(column.type.unconstrained)
         return user_type_text(own.name) + "[]" * (column.domain or column.type).is_array
     if (missing := missing_type(dictionary, text)) is not None:
-        hint = did_you_mean(missing, (*dictionary.types, *dictionary.tables))
-        raise ProgrammingError(f'type "{missing}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT, hint=hint)
+        raise undefined_type(missing, (*dictionary.types, *dictionary.tables))
     return text
 
 

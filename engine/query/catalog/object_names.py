@@ -17,6 +17,7 @@ from exdbsql.schema.catalogs.declarations import system_relations
 from exdbsql.schema.errors import DatabaseError, DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import array_type_name, quote_name, split_identifiers
 from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.object_errors import undefined_relation
 from exdbsql.schema.model.oids import FIRST_USER_OID
 from exdbsql.schema.model.search_path import missing_schema
 from exdbsql.schema.types.registry import TYPES
@@ -118,7 +119,7 @@ class ObjectNames:
 
     def _relation_oid(self, parts: tuple[str, ...]) -> int:
         if not self.relation(oid := self._source.oid_of.relation(self.names.relation(parts))):
-            raise ProgrammingError(f'relation "{".".join(parts)}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
+            raise undefined_relation(".".join(parts))
         return oid
 
     def _type_oid(self, text: str) -> int:

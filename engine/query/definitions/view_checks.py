@@ -4,10 +4,10 @@ from exdbsql.engine.query.binder import definitions
 from exdbsql.engine.query.binder.changes.triggers import view_as_table
 from exdbsql.engine.query.binder.queries.view_rules import NO_COLUMNS, simple_view
 from exdbsql.schema.changes.table_changes import views_reading
-from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import undefined_column
 from exdbsql.schema.model.table import Table, View
-from exdbsql.schema.sqlstate import UNDEFINED_COLUMN
 from exdbsql.schema.versioning.overrides import bind_stored
 
 
@@ -54,8 +54,7 @@ def check_view(view: View, dictionary: Dictionary) -> list[str]:
     names = definitions.check_view(view, dictionary)
     for column, _ in view.defaults:
         if column not in names:
-            message = f'column "{column}" of relation "{view.name}" does not exist'
-            raise ProgrammingError(message, sqlstate=UNDEFINED_COLUMN)
+            raise undefined_column(column, view.name)
         definitions.bound_default(dictionary, view_as_table(dictionary, view), names.index(column))
     if view.check_option:
         simple = simple_view(dictionary, view)

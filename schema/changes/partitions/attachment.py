@@ -11,6 +11,7 @@ from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.ddl_actions import AddConstraint, DetachPartition
 from exdbsql.schema.model.ddl_statements import CreatePartition, CreateTable, DropTrigger
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import wrong_kind
 from exdbsql.schema.model.partition_members import row_triggers
 from exdbsql.schema.model.partition_tree import ancestors_of, default_partition, subtree_of
 from exdbsql.schema.model.partitions import Bound, PartitionOf
@@ -94,7 +95,7 @@ def _check_views(dictionary: Dictionary, detached: Table) -> None:
 
 def _ordinary_table(dictionary: Dictionary, name: str) -> Table:
     if name in dictionary.relation_names() and (name not in dictionary.tables or dictionary.tables[name].query):
-        raise ProgrammingError(f'"{name}" is not a table', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+        raise wrong_kind(name, "a table")
     return dictionary.table(name)
 
 

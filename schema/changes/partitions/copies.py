@@ -13,6 +13,7 @@ from exdbsql.schema.model.access import SUPERUSER, schema_key
 from exdbsql.schema.model.ddl_actions import AddConstraint
 from exdbsql.schema.model.ddl_statements import AttachIndex, CreateIndex, CreateTrigger
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import wrong_kind
 from exdbsql.schema.model.partition_members import table_of_index
 from exdbsql.schema.model.partition_tree import copy_of, is_valid_index, original_of
 from exdbsql.schema.model.partitions import Copy, CopyKind
@@ -116,7 +117,7 @@ def attach_index(steps: Steps, statement: AttachIndex) -> None:
     for missing in (one for one in (name, child) if one not in dictionary.relation_names()):
         dictionary.table(missing)
     if parent is None or parent.partition_key is None:
-        raise ProgrammingError(f'"{name}" is not a partitioned index', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+        raise wrong_kind(name, "a partitioned index")
     if table is None:
         raise ProgrammingError(f'"{child}" is not an index', sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
     if original_of(table, child) == name:

@@ -7,6 +7,7 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.ddl_statements import DdlStatement, DropIndex
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import in_use
 from exdbsql.schema.model.partition_members import table_of_index
 from exdbsql.schema.model.partition_tree import is_valid_index, original_of
 from exdbsql.schema.model.table import Table
@@ -28,11 +29,8 @@ def check_referenced_keys(before: Dictionary, made: Dictionary, statement: DdlSt
     for table in filter(None, losers):
         for child, key in made.referencing(table.name):
             if _lacks_key(made, made.tables[table.name], key.parent_columns):
-                raise ProgrammingError(
-                    f"cannot drop a key of table {table.name} because other objects depend on it",
-                    sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
-                    detail=f"constraint {key.name} on table {child.name} depends on it",
-                )
+                line = f"constraint {key.name} on table {child.name} depends on it"
+                raise in_use(f"a key of table {table.name}", [line], hint=None)
 
 
 def _lacks_key(dictionary: Dictionary, table: Table | None, columns: Sequence[str]) -> bool:

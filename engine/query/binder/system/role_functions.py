@@ -13,6 +13,7 @@ from exdbsql.schema.changes.ownership import relation_key
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import split_identifiers
 from exdbsql.schema.model.access import PRIVILEGES, PUBLIC, Access, ObjectKey, language_key
+from exdbsql.schema.model.object_errors import undefined_relation
 from exdbsql.schema.model.oids import NAMESPACES
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
@@ -116,5 +117,5 @@ class PrivilegeInquiry:
             return relation_key(self._dictionary, self._lookups.relation(target))
         key = relation_key(self._dictionary, self._names.relation(split_identifiers(target)))
         if key is None:
-            raise ProgrammingError(f'relation "{target}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
+            raise undefined_relation(target)
         return key
