@@ -20,7 +20,8 @@ from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import exclusions
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError
-from exdbsql.schema.model.expressions import called_function, referenced_columns
+from exdbsql.schema.model.canonical import called_function
+from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import PADDING_RULE, IndexColumn
 from exdbsql.schema.sqlstate import CHECK_VIOLATION, EXCLUSION_VIOLATION, UNIQUE_VIOLATION
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding

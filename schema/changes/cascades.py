@@ -6,10 +6,9 @@ from exdbsql.schema.changes.type_rules import tables_with_type
 from exdbsql.schema.model.ddl_statements import DropTable
 from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.partition_members import key_columns
 from exdbsql.schema.model.partition_tree import with_partitions
-from exdbsql.schema.model.references import referenced_relations
+from exdbsql.schema.model.references import referenced_relations, referenced_types
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.structures.copies import replace
 

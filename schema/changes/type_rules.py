@@ -6,8 +6,8 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ConflictError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import check_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.object_errors import undefined_type, wrong_kind
+from exdbsql.schema.model.references import referenced_types
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.model.search_path import find_type

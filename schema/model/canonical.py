@@ -10,6 +10,7 @@ from typing import Final
 
 from exdbsql.schema.lexer.identifiers import RESERVED_WORDS, quote_name
 from exdbsql.schema.lexer.tokens import Token, TokenKind, closing_token, scan, tokenize, top_level
+from exdbsql.schema.memory.caches import text_cache
 
 _OPERATOR_CHARACTERS: Final = frozenset("+-*/<>=~!@#%^&|`?")
 _OPERATOR_MAY_END_IN_SIGN: Final = frozenset("~!@#%^&|`?")
@@ -210,7 +211,8 @@ def _operators(text: str, start: int, end: int) -> Iterator[Token]:
         yield from _operators(text, start + length, end)
 
 
-def called_name(text: str) -> str | None:
+@text_cache(1024)
+def called_function(text: str) -> str | None:
     """The name of the function that an expression consists of a call to, or None."""
     tokens = tokenize(text)
     if len(tokens) < 3 or tokens[0].kind is not TokenKind.WORD or not tokens[1].is_symbol("("):

@@ -37,13 +37,18 @@ from exdbsql.schema.lexer.stored_names import (
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Grant
 from exdbsql.schema.model.collate_clauses import collate_clauses, declared_collations
-from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.extensions import mentioned_extensions, providers
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.oids import derived_oid, relations_of
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
-from exdbsql.schema.model.queries import read_relations, types_in_query
-from exdbsql.schema.model.references import Reference, code_references, referenced_relations, references_in
+from exdbsql.schema.model.queries import read_relations
+from exdbsql.schema.model.references import (
+    Reference,
+    code_references,
+    referenced_relations,
+    referenced_types,
+    references_in,
+)
 from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import relation_of
@@ -51,7 +56,6 @@ from exdbsql.schema.model.schema_objects import PARTS
 from exdbsql.schema.model.stored_calls import calls_in
 from exdbsql.schema.model.stored_texts import CODE_PARTS, texts_of
 from exdbsql.schema.model.table import Column, CommentKey, Table
-from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.nested_types import is_user_defined, parts_of, user_types
@@ -236,25 +240,13 @@ def textual_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
         yield from (routine_constant_term(one.parts[-1]) for one in constants if one.kind == "routine")
         yield from [SCHEMA_CONSTANTS] * ("regnamespace" in stored.text.lower())
         yield from [("indexed calls", "")] * (part == "indexes" and bool(calls_in(stored.text)))
-        for reference in code_references(stored.text) if part in CODE_PARTS else ():
-            yield from _reference_terms(reference, database)
-    texts: list[str | None] = []
-    if part == "tables":
-        texts = [text for column in value.columns for text in (column.default, column.generated)]
-        texts += [check.expression for check in value.checks]
-        texts += [one.expression for one in value.partition_key.parts] if value.partition_key else []
-    elif part == "views":
-        texts = [text for _, text in value.defaults]
-    elif part == "indexes":
-        texts = [text for text, _ in index_expressions(value)]
-    elif part == "types" and isinstance(value, Domain):
-        texts = [value.default, *(check.expression for check in value.checks)]
-    for text in filter(None, texts):
-        yield from expression_terms(text, split_name(key)[0])
-    if part in ("tables", "views") and value.query is not None:
-        yield from (("columns", name) for name in sorted(read_relations(value.query)))
-        yield from (("type", name) for name in sorted(types_in_query(value.query)))
-        yield from _name_terms(value.query, split_name(key)[0])
+        if part in CODE_PARTS:
+            yield from (term for one in code_references(stored.text) for term in _reference_terms(one, database))
+        elif stored.place == "query":
+            yield from (("columns", name) for name in sorted(read_relations(stored.text)))
+            yield from _name_terms(stored.text, database)
+        else:
+            yield from expression_terms(stored.text, database)
 
 
 def routine_constant_term(name: str) -> Term:
@@ -268,11 +260,12 @@ def expression_terms(text: str, database: str) -> tuple[Term, ...]:
     if not any(sign in text for sign in _SIGNS_OF_REFERENCES):
         return ()
     sequences = [("name", name) for name in sorted(referenced_relations(text))]
-    return (*sequences, *(("type", name) for name in sorted(referenced_types(text))), *_name_terms(text, database))
+    return (*sequences, *_name_terms(text, database))
 
 
 def _name_terms(text: str, database: str) -> Iterator[Term]:
     """The names that a rename or a move would rewrite."""
+    yield from (("type", name) for name in sorted(referenced_types(text)))
     for reference in code_references(text):
         if reference.kind != "relation":
             yield from _reference_terms(reference, database)

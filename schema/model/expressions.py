@@ -16,14 +16,13 @@ from exdbsql.schema.lexer.identifiers import did_you_mean, quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import closing_token, scan
 from exdbsql.schema.memory.caches import text_cache
-from exdbsql.schema.model.canonical import called_name, canonical_text
+from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.syntax.tree import find_all, walk
 from exdbsql.schema.threads.decimal_context import negated
 from exdbsql.schema.types.number_types import read_numeric
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.types.type_names import is_built_in
 from exdbsql.schema.versioning.overrides import bind_stored
 
 _AGGREGATES: Final = frozenset(
@@ -125,24 +124,6 @@ def with_renamed_columns(expression: str, new_names: Mapping[str, str]) -> str:
         if (new_name := new_names.get(column.parts[-1])) is not None:
             expression = expression[: column.start] + quote_name(new_name) + expression[column.end :]
     return expression
-
-
-@text_cache(1024)
-def called_function(expression: str) -> str | None:
-    """The name of the function that a canonical expression consists of a call to, or None."""
-    return called_name(expression)
-
-
-@text_cache(1024)
-def referenced_types(expression: str) -> frozenset[str]:
-    """The types, other than built-in ones, that a canonical expression refers to in casts."""
-    return types_below(_parse(expression))
-
-
-def types_below(root: nodes.Node) -> frozenset[str]:
-    """The types, other than built-in ones, in a tree."""
-    names = (name.parts for name in find_all(root, nodes.TypeName) if name.parts[:-1] != ("pg_catalog",))
-    return frozenset(parts[-1] for parts in names if parts[0] == "public" or not is_built_in(parts[-1]))
 
 
 def literal_value(node: nodes.Expression) -> tuple[bool, Any]:

@@ -9,9 +9,9 @@ from dataclasses import replace
 
 from exdbsql.schema.lexer.identifiers import combined_name, quote_name, quote_names, quote_text
 from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.canonical import called_function
 from exdbsql.schema.model.conflict_policy import NO_POLICY, ConflictPolicy
 from exdbsql.schema.model.domains import create_domain_sql
-from exdbsql.schema.model.expressions import called_function
 from exdbsql.schema.model.partition_printer import bound_sql, key_sql
 from exdbsql.schema.model.sequences import SequenceOptions, made_sequence
 from exdbsql.schema.model.table import (

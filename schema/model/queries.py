@@ -5,7 +5,6 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.stored_names import SYSTEM_SCHEMAS
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.canonical import canonical_text
-from exdbsql.schema.model.expressions import types_below
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_query
 from exdbsql.schema.syntax.tree import children, find_all, walk
@@ -74,9 +73,3 @@ def mentioned_names(root: nodes.Node) -> frozenset[str]:
             case nodes.Target():
                 names.add(node.label)
     return frozenset(filter(None, names))
-
-
-@text_cache(256)
-def types_in_query(query: str) -> frozenset[str]:
-    """The types, other than built-in ones, that a canonical query refers to."""
-    return types_below(parse_stored_query(query))

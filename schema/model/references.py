@@ -198,6 +198,14 @@ def code_references(text: str) -> list[Reference]:
     return [one for one in found if len(one.parts) < 2 or one.parts[-2] not in SYSTEM_SCHEMAS]
 
 
+@text_cache(1024)
+def referenced_types(text: str) -> frozenset[str]:
+    """The names that a text has in the place of a type, apart from those of built-in types."""
+    found = (name.parts for _, tree in trees(text) for name in find_all(tree, nodes.TypeName))
+    names = (parts for parts in found if parts[:-1] != ("pg_catalog",))
+    return frozenset(parts[-1] for parts in names if parts[0] == PUBLIC_SCHEMA or not is_built_in(parts[-1]))
+
+
 def referenced_relations(text: str) -> frozenset[str]:
     """The stored names of the relations in the string constants of a stored text, as in ``nextval('s')``."""
     return frozenset(_spelled_name(one) for one in code_references(text) if one.kind == "string")

@@ -11,9 +11,10 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import check_name, combined_name, did_you_mean
 from exdbsql.schema.lexer.stored_names import OVERLOAD_ID, SEPARATOR, bare_name, sibling_name
+from exdbsql.schema.model.canonical import called_function
 from exdbsql.schema.model.conflict_policy import NO_POLICY, not_distributed
 from exdbsql.schema.model.counters import check_counters, refuse_counters
-from exdbsql.schema.model.expressions import called_function, check_expression, referenced_columns
+from exdbsql.schema.model.expressions import check_expression, referenced_columns
 from exdbsql.schema.model.extensions import is_member_call
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.stored_calls import trees

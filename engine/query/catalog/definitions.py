@@ -9,7 +9,7 @@ from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.identifiers import quote_name, quote_names
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import TokenKind, tokenize
-from exdbsql.schema.model.expressions import called_function
+from exdbsql.schema.model.canonical import called_function
 from exdbsql.schema.model.printer import options_sql, timing_sql, unique_key_sql
 from exdbsql.schema.model.stored_calls import trees
 from exdbsql.schema.model.table import (

@@ -9,7 +9,7 @@ from exdbsql.schema.changes.statistics_changes import key_column
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.canonical import called_name
+from exdbsql.schema.model.canonical import called_function
 from exdbsql.schema.model.schema_objects import PARTS, STATISTICS_KINDS, ExtendedStatistics, SchemaObject
 from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.values.array import Array
@@ -96,7 +96,7 @@ class ObjectFunctions:
         table, (positions, expressions) = source.dictionary.tables[one.table], _keys(source, one)
         texts = (source.expression_sql(text, table, True) for text in expressions)
         names = (quote_name(table.columns[at].name) for at in positions)
-        return ", ".join([*names, *(text if called_name(text) else f"({text})" for text in texts)])
+        return ", ".join([*names, *(text if called_function(text) else f"({text})" for text in texts)])
 
     def pg_get_statisticsobjdef(self, oid: int) -> str | None:
         """The CREATE STATISTICS statement."""

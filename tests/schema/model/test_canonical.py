@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from exdbsql.schema.lexer.tokens import tokenize
-from exdbsql.schema.model.canonical import called_name, canonical_text
+from exdbsql.schema.model.canonical import called_function, canonical_text
 from exdbsql.schema.model.expressions import check_expression, referenced_columns, with_renamed_column
 
 OPERANDS = [
@@ -100,5 +100,5 @@ def test_a_word_of_any_language_is_a_column_in_an_expression(word: str) -> None:
         ("a", None),
     ],
 )
-def test_called_name(text: str, name: str | None) -> None:
-    assert called_name(text) == name
+def test_called_function(text: str, name: str | None) -> None:
+    assert called_function(text) == name
