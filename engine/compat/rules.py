@@ -7,6 +7,7 @@ from exdbsql.engine.compat.level_0 import binding as binding_0
 from exdbsql.engine.compat.level_0 import syntax, values
 from exdbsql.engine.compat.level_1 import (
     binding,
+    cascades,
     changes,
     dates,
     ddl_check,
@@ -24,6 +25,7 @@ from exdbsql.schema.versioning.overrides import Overrides, register_fallback
 
 MODULES: Final = (
     binding,
+    cascades,
     changes,
     dates,
     ddl_check,

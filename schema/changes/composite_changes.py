@@ -10,16 +10,19 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.binder import checked_definition
 from exdbsql.schema.bound.refs import type_ref
 from exdbsql.schema.changes.alter_changes import drop_column
-from exdbsql.schema.changes.cascades import without_uses_of_type
 from exdbsql.schema.changes.comment_moves import moved_comments
+from exdbsql.schema.changes.table_changes import drop_tables
 from exdbsql.schema.changes.type_rules import check_composite
 from exdbsql.schema.changes.uses import Use, dependency_lines, described, entries_with, text_uses
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_actions import DropColumn
+from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.object_errors import duplicate_column, in_use, undefined_column, wrong_kind
+from exdbsql.schema.model.partition_members import key_columns
+from exdbsql.schema.model.partition_tree import with_partitions
 from exdbsql.schema.model.parts import value_of
 from exdbsql.schema.model.row_types import relation_of, row_type_name
 from exdbsql.schema.model.search_path import find_type
@@ -37,6 +40,7 @@ from exdbsql.schema.types.nested_types import (
     with_parts,
 )
 from exdbsql.schema.types.sql_types import TEXT, SqlType
+from exdbsql.schema.versioning.overrides import overridable
 from exdbsql.schema.versioning.startup import in_startup_schema
 
 
@@ -196,10 +200,24 @@ def _without_users(before: Dictionary, made: Dictionary, name: str, *, cascade: 
             kept = tuple(member for member in one.members if not has_it(member.declared))
             made = made.changed(types=made.types.set(one.name, replace(one, members=kept)))
         else:
-            made = without_uses_of_type(made, one.name)
+            made = without_columns_of(made, one.name)
             made = made.changed(types=made.types.without([one.name]))
             made = _without_users(before, made, one.name, cascade=True)
     return made
+
+
+@overridable
+def without_columns_of(dictionary: Dictionary, name: str) -> Dictionary:
+    """The dictionary without the columns of a type. A table goes with a column of its partition key."""
+    for key, column in list(_columns_with(dictionary, name)):
+        table, kind = dictionary.tables.get(key), user_type(column)
+        if table and table.has_column(column.name) and kind and kind.name == name:
+            if column.name in key_columns(table):
+                tree = tuple(one.name for one in with_partitions(dictionary, [table]))
+                dictionary = drop_tables(dictionary, ddl.DropTable(tree, cascade=True))
+            else:
+                dictionary = drop_column(dictionary, key, column.name)
+    return dictionary
 
 
 def refreshed(

@@ -4,7 +4,6 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.changes.cascades import without_defaults_from
 from exdbsql.schema.changes.moves import moved
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
 from exdbsql.schema.changes.routine_drops import without_routines
@@ -30,6 +29,7 @@ from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS, described_entry
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.versioning.overrides import overridable
 
 
 def _with_owner(access: Access, user: str, owner: str | None, *keys: ObjectKey) -> Access:
@@ -108,7 +108,7 @@ def _drop_schemas(dictionary: Dictionary, statement: ddl.DropSchema) -> Dictiona
         members += [described_entry(part, key) for part, key in entries if OPTIONAL_PARTS[part].drop]
         if members and not statement.cascade:
             raise in_use(f"schema {name}", (f"{key} depends on schema {name}" for key in members))
-    return _without_schemas(dictionary, gone) if gone else dictionary
+    return without_schemas(dictionary, gone) if gone else dictionary
 
 
 def _extensions_in(dictionary: Dictionary, schemas: Collection[str]) -> tuple[str, ...]:
@@ -130,11 +130,12 @@ def _without_optional_entries(made: Dictionary, kind: str, names: Collection[str
     return made.changed(**with_entries(made, remaining)) if remaining else made
 
 
-def _without_schemas(dictionary: Dictionary, gone: Collection[str]) -> Dictionary:
+@overridable
+def without_schemas(dictionary: Dictionary, gone: Collection[str]) -> Dictionary:
+    """The dictionary without some schemas, their members and what depends on these."""
     members = members_of(dictionary, gone)
-    made = without_defaults_from(dictionary, {key.name for key in members if key.kind == "sequence"})
-    materialized = tuple(key.name for key in members if key.kind == "table" and made.tables[key.name].query)
-    made = made.with_ddl(ddl.DropMaterializedView(materialized, cascade=True))
+    materialized = tuple(key.name for key in members if key.kind == "table" and dictionary.tables[key.name].query)
+    made = dictionary.with_ddl(ddl.DropMaterializedView(materialized, cascade=True))
     drops = ("view", ddl.DropView), ("table", ddl.DropTable), ("sequence", ddl.DropSequence), ("type", ddl.DropType)
     for kind, drop in drops:
         made = made.with_ddl(drop(tuple(key.name for key in members if key.kind == kind), True, True))
@@ -246,7 +247,7 @@ def _drop_database(dictionary: Dictionary, statement: ddl.DropDatabase) -> Dicti
         return dictionary
     gone = _require_database(dictionary, statement.name)
     dictionary.access.require_owner(statement.role, gone)
-    made = _without_schemas(dictionary, _schemas_of(dictionary, gone.name, "drop"))
+    made = without_schemas(dictionary, _schemas_of(dictionary, gone.name, "drop"))
     made = _without_optional_entries(made, "database", {gone.name})
     return made.changed(
         databases=made.databases.without((gone.name,)),

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
-from exdbsql.schema.changes.cascades import without_defaults_from, without_uses_of_type
+from exdbsql.schema.changes.composite_changes import without_columns_of
 from exdbsql.schema.changes.object_renames import rename_sequence
 from exdbsql.schema.changes.range_changes import with_range_members
 from exdbsql.schema.changes.table_changes import views_reading
@@ -43,6 +43,7 @@ from exdbsql.schema.model.table import CommentKey, Sequence
 from exdbsql.schema.model.table_rules import require_new_relation
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.range_types import RangeType
+from exdbsql.schema.versioning.overrides import overridable
 
 
 def create_type(dictionary: Dictionary, stmt: CreateType) -> Dictionary:
@@ -71,7 +72,7 @@ def drop_types(dictionary: Dictionary, stmt: DropType) -> Dictionary:
         if isinstance(stmt, DropDomain):
             require_domain(name, dictionary.types)
         if stmt.cascade:
-            dictionary = without_uses_of_type(dictionary, name)
+            dictionary = without_columns_of(dictionary, name)
     return dictionary.changed(types=dictionary.types.without(gone))
 
 
@@ -120,16 +121,15 @@ def _is_identity(dictionary: Dictionary, sequence: Sequence) -> bool:
     return dictionary.tables[table].column(column).identity is not None
 
 
+@overridable
 def drop_sequences(dictionary: Dictionary, stmt: DropSequence) -> Dictionary:
-    """The dictionary without the sequences, which no column may use."""
+    """The dictionary without the sequences, which no identity column may use."""
     gone = {name for name in stmt.names if name in dictionary.sequences}
     _require_known(dictionary, set(stmt.names) - gone, "sequence", dictionary.sequences, stmt.if_exists)
     for name in sorted(gone):
         if _is_identity(dictionary, dictionary.sequences[name]):
             table, column = dictionary.sequences[name].owned_by or ("", "")
             raise required_by(f"sequence {name}", f"column {column} of table {table}")
-    if stmt.cascade:
-        dictionary = without_defaults_from(dictionary, gone)
     return dictionary.changed(sequences=dictionary.sequences.without(gone)) if gone else dictionary
 
 
