@@ -38,7 +38,6 @@ from exdbsql.schema.changes.temporary_objects import (
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import is_temporary_name, temporary_name
 from exdbsql.schema.model.access_actions import GrantPrivileges, SetOwner
-from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
     AlterIndex,
@@ -69,6 +68,7 @@ from exdbsql.schema.model.ddl_statements import (
     PolicyStatement,
     SetViewOptions,
     TriggerStatement,
+    added_foreign_keys,
 )
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.optional_parts import SESSION_PARTS
@@ -94,7 +94,7 @@ def for_temporary(statement: DdlStatement, below: Dictionary) -> DdlStatement | 
         case CreateTable(table):
             _check_parents(table.foreign_keys, below, is_temporary=table.is_temporary)
         case AlterTable():
-            _check_parents(_added_foreign_keys(statement), below, is_temporary=is_temporary_name(statement.name))
+            _check_parents(added_foreign_keys(statement), below, is_temporary=is_temporary_name(statement.name))
         case CreateSequence(name) if statement.is_temporary or is_temporary_name(name):
             return replace(statement, name=temporary_name(name), is_temporary=True)
         case CreateView(view):
@@ -140,13 +140,6 @@ def split_by_sort(statement: DdlStatement) -> list[DdlStatement]:
     others = tuple(name for name in named.names or () if name not in own)
     parts: list[Any] = [replace(named, names=own), replace(named, names=others)] if own and others else []
     return [replace(statement, action=one) for one in parts] if isinstance(statement, AccessChange) else parts
-
-
-def _added_foreign_keys(statement: AlterTable) -> Iterable[ForeignKey]:
-    for action in statement.actions:
-        for one in action.constraints if isinstance(action, AddColumn) else (action,):
-            if isinstance(one, AddConstraint) and isinstance(one.constraint, ForeignKey):
-                yield one.constraint
 
 
 def _check_parents(keys: Iterable[ForeignKey], below: Dictionary, *, is_temporary: bool) -> None:

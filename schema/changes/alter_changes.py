@@ -67,7 +67,12 @@ from exdbsql.schema.model.parts import value_of, with_entries
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.stored_texts import StoredText, with_texts
 from exdbsql.schema.model.table import Check, Column, IndexDef, Table, UniqueKey
-from exdbsql.schema.model.table_rules import complete_table, require_new_constraint, require_single_primary_key
+from exdbsql.schema.model.table_rules import (
+    complete_table,
+    require_new_constraint,
+    require_single_primary_key,
+    with_constraints,
+)
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.versioning.overrides import overridable
 from exdbsql.schema.versioning.startup import in_startup_schema
@@ -221,11 +226,7 @@ def _validate_constraint(dictionary: Dictionary, table: Table, action: ValidateC
     if name not in table.constraint_names or any(key.name == name for key in table.unique_keys):
         message = f'constraint "{name}" of relation "{table.name}" is not a foreign key or check constraint'
         raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)
-    made = replace(
-        table,
-        checks=tuple(replace(check, is_valid=valid) if check.name == name else check for check in table.checks),
-        foreign_keys=tuple(replace(key, is_valid=valid) if key.name == name else key for key in table.foreign_keys),
-    )
+    made = with_constraints(table, lambda one: replace(one, is_valid=valid) if one.name == name else one)
     return dictionary if made == table else with_table(dictionary, made)
 
 
@@ -256,14 +257,7 @@ def _drop_constraint(dictionary: Dictionary, table: Table, action: DropConstrain
     lost = [key for key in table.unique_keys if key.name == action.name]
     dictionary = require_unreferenced(dictionary, table, lost, cascade=action.cascade)
     table = dictionary.table(table.name)
-    made = replace(
-        table,
-        primary_key=None if table.primary_key in lost else table.primary_key,
-        uniques=tuple(key for key in table.uniques if key not in lost),
-        checks=tuple(check for check in table.checks if check.name != action.name),
-        foreign_keys=tuple(key for key in table.foreign_keys if key.name != action.name),
-    )
-    return with_table(dictionary, made)
+    return with_table(dictionary, with_constraints(table, lambda one: None if one.name == action.name else one))
 
 
 def drop_column(dictionary: Dictionary, table: str, name: str) -> Dictionary:

@@ -8,6 +8,7 @@ from exdbsql.schema.model.ddl_actions import AddConstraint, AlterConstraint, Use
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.object_errors import wrong_kind
 from exdbsql.schema.model.table import CommentKey, IndexDef, Table, UniqueKey
+from exdbsql.schema.model.table_rules import with_constraints
 from exdbsql.schema.structures.copies import replace
 
 
@@ -63,10 +64,5 @@ def with_timing(table: Table, action: AlterConstraint) -> Table:
     if all(key.name != action.name for key in table.foreign_keys):
         message = f'constraint "{action.name}" of relation "{table.name}" is not a foreign key constraint'
         raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)
-    keys = (
-        replace(key, deferrable=action.deferrable, initially_deferred=action.initially_deferred)
-        if key.name == action.name
-        else key
-        for key in table.foreign_keys
-    )
-    return replace(table, foreign_keys=tuple(keys))
+    timing = {"deferrable": action.deferrable, "initially_deferred": action.initially_deferred}
+    return with_constraints(table, lambda one: replace(one, **timing) if one.name == action.name else one)

@@ -5,17 +5,16 @@ from typing import Any
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.alter_rules import column_of, require_missing_column
-from exdbsql.schema.changes.comment_moves import moved_comments, renamed_comments
 from exdbsql.schema.changes.exclusion_changes import rename_exclusion
+from exdbsql.schema.changes.moves import moved_comments, with_new_names
 from exdbsql.schema.changes.type_rules import require_no_such_type
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import check_name
 from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint, RenameTable
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import with_renamed_column
-from exdbsql.schema.model.partition_tree import partitions_of
 from exdbsql.schema.model.table import CommentKey, IndexDef, Table, UniqueKey
-from exdbsql.schema.model.table_rules import require_new_constraint, require_new_relation
+from exdbsql.schema.model.table_rules import require_new_constraint, require_new_relation, with_constraints
 from exdbsql.schema.structures.copies import replace
 
 
@@ -25,25 +24,7 @@ def rename_table(dictionary: Dictionary, table: Table, action: RenameTable) -> D
     check_name(new)
     require_new_relation(new, dictionary.relation_names())
     require_no_such_type(new, dictionary.types)
-
-    def follow(child: Table) -> Table:
-        keys = tuple(replace(key, parent=new) if key.parent == old else key for key in child.foreign_keys)
-        place = child.partition_of
-        if place is not None and place.parent == old:
-            place = place._replace(parent=new)
-        return replace(child, foreign_keys=keys, partition_of=place)
-
-    tables = {child.name: follow(child) for child, _ in dictionary.referencing(old)}
-    tables |= {child.name: follow(child) for child in partitions_of(dictionary, table)}
-    tables[new] = replace(tables.pop(old, table), name=new)
-    return dictionary.changed(
-        tables=dictionary.tables.edited(tables.items(), (old,)),
-        indexes=dictionary.indexes.updated((i.name, replace(i, table=new)) for i in dictionary.indexes_of(old)),
-        sequences=dictionary.sequences.updated(
-            (s.name, replace(s, owned_by=(new, s.owned_by[1]))) for s in dictionary.sequences_of(old) if s.owned_by
-        ),
-        comments=renamed_comments(dictionary, old, new, "TABLE", "COLUMN", "CONSTRAINT"),
-    )
+    return with_new_names(dictionary, relation={old: new})
 
 
 def rename_column(dictionary: Dictionary, table: Table, action: RenameColumn) -> Dictionary:
@@ -139,16 +120,7 @@ def rename_constraint(dictionary: Dictionary, table: Table, action: RenameConstr
     if any(key.name == old for key in table.unique_keys):
         require_new_relation(new, dictionary.relation_names())
 
-    def renamed(constraint: Any) -> Any:
-        return replace(constraint, name=new) if constraint.name == old else constraint
-
-    made = replace(
-        table,
-        primary_key=renamed(table.primary_key) if table.primary_key else None,
-        uniques=tuple(map(renamed, table.uniques)),
-        checks=tuple(map(renamed, table.checks)),
-        foreign_keys=tuple(map(renamed, table.foreign_keys)),
-    )
+    made = with_constraints(table, lambda one: replace(one, name=new) if one.name == old else one)
     keys = {CommentKey("CONSTRAINT", table.name, old): CommentKey("CONSTRAINT", table.name, new)}
     if any(unique.name == old for unique in table.unique_keys):
         keys[CommentKey("INDEX", old)] = CommentKey("INDEX", new)

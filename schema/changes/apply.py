@@ -32,7 +32,7 @@ from exdbsql.schema.changes.object_changes import (
 from exdbsql.schema.changes.object_renames import rename_view
 from exdbsql.schema.changes.oid_seeds import with_seeds
 from exdbsql.schema.changes.other_relations import for_actual_kind
-from exdbsql.schema.changes.ownership import authorize_ddl, with_owners
+from exdbsql.schema.changes.ownership import authorize_ddl, renames_relation, with_owners
 from exdbsql.schema.changes.partition_statements import partition_steps, with_followed_partitions
 from exdbsql.schema.changes.policy_changes import POLICY_CHANGES
 from exdbsql.schema.changes.privilege_changes import change_access
@@ -119,12 +119,9 @@ def apply_ddl(dictionary: Dictionary, stmt: DdlStatement) -> Dictionary:
 def _applied(dictionary: Dictionary, stmt: DdlStatement) -> Dictionary:
     if isinstance(stmt, AccessChange):
         return change_access(dictionary, stmt)[0]
-    if type(stmt) in NAMESPACE_CHANGES:
-        return NAMESPACE_CHANGES[type(stmt)](dictionary, stmt)
-    if type(stmt) in OBJECT_CHANGES:
-        return OBJECT_CHANGES[type(stmt)](dictionary, stmt)
-    if type(stmt) in EXTENSION_CHANGES:
-        return EXTENSION_CHANGES[type(stmt)](dictionary, stmt)
+    for changes in (NAMESPACE_CHANGES, OBJECT_CHANGES, EXTENSION_CHANGES):
+        if type(stmt) in changes:
+            return changes[type(stmt)](dictionary, stmt)
     if isinstance(stmt, CreateTableLike):
         raise NotSupportedError(
             "LIKE in a list of definitions is not supported", hint="Execute each statement separately."
@@ -142,7 +139,11 @@ def _applied(dictionary: Dictionary, stmt: DdlStatement) -> Dictionary:
     made = _CHANGES[type(stmt)](dictionary, stmt)
     if made is dictionary:
         return made
-    made = with_owners(dictionary, with_dependents(dictionary, with_current_types(dictionary, made, stmt), stmt), stmt)
+    if renames_relation(stmt) or (isinstance(stmt, AlterType) and isinstance(stmt.action, ddl.RenameType)):
+        made = with_dependents(dictionary, made, stmt)  # `with_new_names` has updated the privileges and the types.
+    else:
+        made = with_dependents(dictionary, with_current_types(dictionary, made, stmt), stmt)
+        made = with_owners(dictionary, made, stmt)
     made = with_followed_partitions(dictionary, made, stmt)
     made = with_key_rules(dictionary, with_current_statistics(dictionary, made, stmt))
     require_ordinary_parents(dictionary, made)

@@ -47,7 +47,7 @@ def with_renamed_uses(before: Dictionary, made: Dictionary, name: str, new_name:
         for part, key, value in entries_with(made, ("collations", name))
     }
     made = made.changed(**with_entries(made, entries))
-    made = refreshed(before, made, [key for part, key in entries if part == "types"], {}, drops=False)
+    made = refreshed(before, made, [key for part, key in entries if part == "types"])
     return with_changes_followed(before, made, Changes({Ref("collation", name): new_name}))
 
 

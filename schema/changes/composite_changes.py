@@ -4,16 +4,16 @@ The values in a column are converted by position (`converts_to`), or by name for
 a stored type is refused.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.binder import checked_definition
 from exdbsql.schema.bound.refs import type_ref
 from exdbsql.schema.changes.alter_changes import drop_column
-from exdbsql.schema.changes.comment_moves import moved_comments
+from exdbsql.schema.changes.moves import moved_comments
 from exdbsql.schema.changes.table_changes import drop_tables
 from exdbsql.schema.changes.type_rules import check_composite
-from exdbsql.schema.changes.uses import Use, dependency_lines, described, entries_with, text_uses
+from exdbsql.schema.changes.uses import dependency_lines, described, entries_with, text_uses, use_of
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model import ddl_statements as ddl
@@ -108,15 +108,15 @@ def with_current_types(before: Dictionary, made: Dictionary, statement: ddl.DdlS
     ]
     if not changed:
         return made
-    version, renames = made.version, _renames(before, made, statement, changed)
+    version = made.version
     for name in sorted(changed):
         if _drops_field(before, statement, name):
             _require_no_constructors(before, made, name)
-        if name not in renames and find_type(made, name) is None:
+        if find_type(made, name) is None:
             made = _without_users(before, made, name, cascade=getattr(statement, "cascade", False))
-        if isinstance(statement, ddl.AlterTable) and name == statement.name and name not in renames:
+        if isinstance(statement, ddl.AlterTable) and name == statement.name:
             _check_table_change(before, made, name)
-    return replace(refreshed(before, made, sorted(changed), renames, drops_attributes(statement)), version=version)
+    return replace(refreshed(before, made, sorted(changed), drops_attributes(statement)), version=version)
 
 
 def _drops_field(before: Dictionary, statement: ddl.DdlStatement, name: str) -> bool:
@@ -141,7 +141,7 @@ def _require_no_constructors(before: Dictionary, made: Dictionary, name: str) ->
         wider = before.changed(
             tables=before.tables.set(name, replace(table, columns=(*table.columns, Column("", TEXT))))
         )
-    wider = refreshed(before, wider, [name], {}, drops=True)
+    wider = refreshed(before, wider, [name], drops=True)
     for part, key, _ in entries_with(made, ("type", name)):
         value = value_of(wider, part, key)
         for text in () if value is None or in_startup_schema() else texts_of(part, value):
@@ -149,7 +149,7 @@ def _require_no_constructors(before: Dictionary, made: Dictionary, name: str) ->
                 checked_definition(text, wider)
             except Error as error:
                 if error.sqlstate in (sqlstate.INVALID_TEXT_REPRESENTATION, sqlstate.CANNOT_COERCE):
-                    user = described(before, Use(text.owner, text.place, text.member))
+                    user = described(before, use_of(text))
                     raise NotSupportedError(
                         f'cannot drop a field of "{name}" while {user} lists its values by position',
                         hint="Drop that definition, and create it again afterwards.",
@@ -160,13 +160,6 @@ def drops_attributes(statement: ddl.DdlStatement) -> bool:
     """Whether a statement is ALTER TYPE ... DROP ATTRIBUTE, with no other kind of action."""
     action = statement.action if isinstance(statement, ddl.AlterType) else None
     return isinstance(action, ddl.ChangeAttributes) and action.only_drops
-
-
-def _renames(before: Dictionary, made: Dictionary, statement: ddl.DdlStatement, names: list[str]) -> dict[str, str]:
-    if isinstance(statement, ddl.AlterType) and isinstance(statement.action, ddl.RenameType):
-        return {statement.name: statement.action.name}
-    tables = {name: made.table_by_id(before.tables[name].id) for name in names if name in before.tables}
-    return {name: table.name for name, table in tables.items() if table is not None and table.name != name}
 
 
 def _check_table_change(before: Dictionary, made: Dictionary, name: str) -> None:
@@ -220,16 +213,14 @@ def without_columns_of(dictionary: Dictionary, name: str) -> Dictionary:
     return dictionary
 
 
-def refreshed(
-    before: Dictionary, made: Dictionary, names: list[str], renames: Mapping[str, str], drops: bool
-) -> Dictionary:
+def refreshed(before: Dictionary, made: Dictionary, names: list[str], drops: bool = False) -> Dictionary:
     """`made`, with the copies of types in the users of `names` replaced by the current definitions."""
     known: dict[str, SqlType | None] = {}
 
     def current(t: SqlType) -> SqlType:
         if not is_user_defined(t):
             return t
-        name = renames.get(relation_of(t.name), relation_of(t.name))
+        name = relation_of(t.name)
         if name not in known:
             known[name] = None
             known[name] = with_parts(find_type(made, row_type_name(name)) or t, current)
@@ -247,7 +238,7 @@ def refreshed(
         check_composite(base.element or base)
         return replace(one, type=base, domain=domain)
 
-    terms = [("type", name) for name in (*names, *renames.values())]
+    terms = [("type", name) for name in names]
     types, tables = {}, {}
     for part, key in sorted({entry for term in terms for entry in made.structure.entries.get(term, ())}):
         if part == "types":

@@ -36,7 +36,7 @@ def with_declarations(before: Dictionary, made: Dictionary, changes: Changes) ->
         elif part == "types" and (function := difference_function(before, value)):
             name, kind = changes.name(key), cast(RangeType, made.types[changes.name(key)])
             types = made.types.set(name, replace(kind, difference=changes.routine(function).name))
-            made = refreshed(made, made.changed(types=types), [name], {}, drops=False)
+            made = refreshed(made, made.changed(types=types), [name])
     made = replace(made, **with_entries(made, values)) if values else made
     routines = {old: new for old, new in routines.items() if old != new}
     return with_routines(made, routines) if routines else made

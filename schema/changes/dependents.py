@@ -238,4 +238,4 @@ def with_new_texts(dictionary: Dictionary, texts: Mapping[Place, str]) -> Dictio
     values = {one: with_texts(one[0], value_of(dictionary, *one), partial(rewrite, one)) for one in entries}
     made = replace(dictionary, **with_entries(dictionary, values)) if values else dictionary
     domains = [key for part, key in entries if part == "types"]
-    return replace(refreshed(dictionary, made, domains, {}, drops=False), version=made.version) if domains else made
+    return replace(refreshed(dictionary, made, domains), version=made.version) if domains else made

@@ -1,8 +1,8 @@
 """Applies ALTER TYPE and ALTER DOMAIN to a dictionary."""
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.changes.comment_moves import renamed_comments
 from exdbsql.schema.changes.composite_changes import change_attributes, require_not_stored, with_attributes
+from exdbsql.schema.changes.moves import with_new_names
 from exdbsql.schema.changes.type_rules import enum_of, require_domain, require_new_type, tables_with_type, type_names
 from exdbsql.schema.errors import ConflictError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean, quote_text
@@ -21,7 +21,6 @@ from exdbsql.schema.model.table import Column
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.enum_types import check_labels
-from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType, array_of, enum_type
 
 
@@ -44,6 +43,7 @@ def alter_type(dictionary: Dictionary, stmt: AlterType) -> Dictionary:
         return dictionary
     if isinstance(action, RenameType):
         require_new_type(action.name, type_names(dictionary))
+        return with_new_names(dictionary, type={old.name: action.name})
     if not isinstance(action, RenameLabel):
         return _with_type(dictionary, old, made, None)
     require_not_stored(dictionary, old.name, nested=True)
@@ -117,10 +117,7 @@ def _with_type(dictionary: Dictionary, old: SqlType, made: SqlType, renamed: Ren
 
     tables = [dictionary.tables[name] for name in tables_with_type(dictionary, old.name)]
     changed = [replace(one, columns=tuple(map(column, one.columns))) for one in tables]
-    types = [made, made.partner] if isinstance(made, RangeType) else [made]
-    kinds = ("TYPE", "COLUMN") if old.is_composite else ("TYPE",)
     return dictionary.changed(
-        types=dictionary.types.edited([(one.name, one) for one in types], {old.name} - {made.name}),
+        types=dictionary.types.set(made.name, made),
         tables=dictionary.tables.updated((new.name, new) for new in changed if new != dictionary.tables[new.name]),
-        comments=renamed_comments(dictionary, old.name, made.name, *kinds),
     )

@@ -1,6 +1,6 @@
 """Adds and renames EXCLUDE constraints. Each is an entry among the dictionary's indexes, under the constraint's name."""
 
-from exdbsql.schema.changes.comment_moves import moved_comments
+from exdbsql.schema.changes.moves import moved_comments
 from exdbsql.schema.changes.type_rules import require_no_composite
 from exdbsql.schema.errors import DdlNotSupportedError
 from exdbsql.schema.lexer.identifiers import check_name

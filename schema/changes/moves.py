@@ -1,24 +1,19 @@
-"""Moves objects to another schema or database, and updates every reference to their stored names."""
+"""Renames or moves objects, and updates the fields that name them. :mod:`.dependents` then updates the texts."""
 
 from collections.abc import Mapping
 from typing import Any, Final
 
-from exdbsql.schema.bound.changes import Changes
-from exdbsql.schema.bound.refs import Ref, routine_ref
-from exdbsql.schema.changes.dependents import with_changes_followed
-from exdbsql.schema.changes.routine_entries import routines_in, with_routines
-from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type
-from exdbsql.schema.lexer.stored_names import in_schema, schema_of, sibling_name, split_name
+from exdbsql.schema.lexer.stored_names import sibling_name, split_name
 from exdbsql.schema.model.access import language_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entry_wire import key_to_wire
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
-from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.row_types import relation_of, row_type_name
 from exdbsql.schema.model.table import Column, CommentKey, IndexDef, Sequence, Table, View
-from exdbsql.schema.model.table_rules import require_new_relation, with_constraint_names
+from exdbsql.schema.model.table_rules import with_constraint_names
 from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.structures.persistent_map import PersistentMap
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.nested_types import is_user_defined, with_parts
@@ -37,28 +32,17 @@ _AFFECTED: Final = {
 _FOLLOWING_LATER: Final = ("routines", "triggers", *(name for name, part in OPTIONAL_PARTS.items() if not part.moved))
 
 
-def moved(dictionary: Dictionary, **renames: Mapping[str, str]) -> Dictionary:
+def with_new_names(dictionary: Dictionary, **renames: Mapping[str, str]) -> Dictionary:
     """The dictionary with new stored names. The keywords are relation, type, schema, database and extension."""
-    taken = dictionary.relation_names()
-    for name in sorted(renames.get("relation", {}).values()):
-        require_new_relation(name, taken)
-        require_no_such_type(name, dictionary.types)
-    for name in sorted(renames.get("type", {}).values()):
-        require_new_type(name, TakenNames(taken, dictionary.types))
     move = _Move(renames)
-    entries = sorted(_affected(dictionary, renames), key=lambda entry: (entry[0], key_to_wire(*entry)))
-    new = dict(move.entry(part, key, value_of(dictionary, part, key)) for part, key in entries)
-    made = dictionary.changed(**with_entries(dictionary, {**dict.fromkeys(entries), **new}))
-    changes = Changes(
-        {Ref(kind, old): name for kind in ("relation", "type", "schema") for old, name in renames.get(kind, {}).items()}
-    )
-    routines = {
-        one: replace(one, name=in_schema(move.name(schema_of(one.name), "schema"), one.name))
-        for one in routines_in(dictionary, renames.get("schema", ()))
-    }
-    changes.renamed |= {routine_ref(old): one.name for old, one in routines.items()}
-    changes.overloaded = {one.name for one in routines.values()}
-    return with_changes_followed(dictionary, with_routines(made, routines) if routines else made, changes)
+    old: dict[Entry, Any] = {}
+    new: dict[Entry, Any] = {}
+    for entry in sorted(_affected(dictionary, renames), key=lambda entry: (entry[0], key_to_wire(*entry))):
+        value = value_of(dictionary, *entry)
+        place, made = move.entry(*entry, value)
+        if (place, made) != (entry, value):
+            old[entry], new[place] = None, made
+    return dictionary.changed(**with_entries(dictionary, old | new))
 
 
 def _affected(dictionary: Dictionary, renames: Mapping[str, Mapping[str, str]]) -> set[Entry]:
@@ -141,5 +125,12 @@ class _Move:
         return replace(one, name=self.name(one.name))
 
     def comment(self, key: CommentKey) -> CommentKey:
-        name = self.name(key.name, "type" if key.name in self._renames["type"] else key.kind.lower())
+        is_field = key.kind == "COLUMN" and key.name in self._renames["type"]
+        name = self.name(key.name, "type" if is_field else key.kind.lower())
         return replace(key, name=name, part=sibling_name(name, key.part) if key.kind == "CONSTRAINT" else key.part)
+
+
+def moved_comments(dictionary: Dictionary, new_keys: Mapping[CommentKey, CommentKey]) -> PersistentMap[CommentKey, str]:
+    """The comments, with those of the given keys under their new keys."""
+    comments = dictionary.comments
+    return comments.edited([(new, comments[old]) for old, new in new_keys.items() if old in comments], new_keys)

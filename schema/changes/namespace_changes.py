@@ -4,11 +4,15 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.changes.moves import moved
+from exdbsql.schema.bound.changes import Changes
+from exdbsql.schema.bound.refs import Ref, routine_ref
+from exdbsql.schema.changes.dependents import with_changes_followed
+from exdbsql.schema.changes.moves import with_new_names
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
 from exdbsql.schema.changes.routine_drops import without_routines
-from exdbsql.schema.changes.routine_entries import routines_in
+from exdbsql.schema.changes.routine_entries import routines_in, with_routines
 from exdbsql.schema.changes.schema_objects import with_moved_objects
+from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import (
     PUBLIC_SCHEMA,
@@ -27,6 +31,8 @@ from exdbsql.schema.model.object_errors import in_use, undefined_relation, undef
 from exdbsql.schema.model.oids import RESERVED_DATABASES
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS, described_entry
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
+from exdbsql.schema.model.relation_names import TakenNames
+from exdbsql.schema.model.table_rules import require_new_relation
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.versioning.overrides import overridable
@@ -95,7 +101,7 @@ def _with_schemas_renamed(dictionary: Dictionary, schemas: dict[str, str], datab
         for name in _extensions_in(dictionary, schemas)
     }
     renames = {"relation": relations, "type": types, "schema": schemas, "database": databases, "extension": extensions}
-    return moved(replace(dictionary, access=explicit), **renames)
+    return _moved(replace(dictionary, access=explicit), **renames)
 
 
 def _drop_schemas(dictionary: Dictionary, statement: ddl.DropSchema) -> Dictionary:
@@ -161,9 +167,30 @@ def _set_schema(dictionary: Dictionary, statement: ddl.SetSchema) -> Dictionary:
     if schema_of(name) == schema:
         return dictionary
     if key.kind == "type":
-        return moved(dictionary, type={name: in_schema(schema, name)})
+        return _moved(dictionary, type={name: in_schema(schema, name)})
     names = _with_indexes(dictionary, key) + [sequence.name for sequence in dictionary.sequences_of(name)]
-    return moved(dictionary, relation={one: in_schema(schema, one) for one in names if schema_of(one) != schema})
+    return _moved(dictionary, relation={one: in_schema(schema, one) for one in names if schema_of(one) != schema})
+
+
+def _moved(dictionary: Dictionary, **renames: Mapping[str, str]) -> Dictionary:
+    """Like `with_new_names`. The routines of the schemas move too, and all definitions follow."""
+    taken = dictionary.relation_names()
+    for name in sorted(renames.get("relation", {}).values()):
+        require_new_relation(name, taken)
+        require_no_such_type(name, dictionary.types)
+    for name in sorted(renames.get("type", {}).values()):
+        require_new_type(name, TakenNames(taken, dictionary.types))
+    made, schemas = with_new_names(dictionary, **renames), renames.get("schema", {})
+    changes = Changes(
+        {Ref(kind, old): name for kind in ("relation", "type", "schema") for old, name in renames.get(kind, {}).items()}
+    )
+    routines = {
+        one: replace(one, name=in_schema(schemas[schema_of(one.name)], one.name))
+        for one in routines_in(dictionary, schemas)
+    }
+    changes.renamed |= {routine_ref(old): one.name for old, one in routines.items()}
+    changes.overloaded = {one.name for one in routines.values()}
+    return with_changes_followed(dictionary, with_routines(made, routines) if routines else made, changes)
 
 
 def moved_types(types: Mapping[str, SqlType], statement: ddl.SetSchema | ddl.AlterSchema) -> dict[str, SqlType]:

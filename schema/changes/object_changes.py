@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.composite_changes import without_columns_of
-from exdbsql.schema.changes.object_renames import rename_sequence
+from exdbsql.schema.changes.object_renames import rename_relation
 from exdbsql.schema.changes.range_changes import with_range_members
 from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.changes.type_rules import (
@@ -95,7 +95,7 @@ def alter_sequence(dictionary: Dictionary, stmt: AlterSequence) -> Dictionary:
             return dictionary
         raise _missing(dictionary, stmt.name, "sequence", dictionary.sequences)
     if stmt.new_name is not None:
-        return rename_sequence(dictionary, stmt)
+        return rename_relation(dictionary, stmt, "SEQUENCE")
     made = _with_owner(dictionary, altered_sequence(sequence, stmt.options), stmt.options.owned_by)
     return dictionary.changed(sequences=dictionary.sequences.set(made.name, made))
 

@@ -5,13 +5,13 @@ from typing import Any
 from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.changes.alter_renames import rename_constraint
-from exdbsql.schema.changes.comment_moves import moved_comments, renamed_comments
 from exdbsql.schema.changes.exclusion_changes import rename_exclusion
+from exdbsql.schema.changes.moves import moved_comments, with_new_names
 from exdbsql.schema.changes.type_rules import require_no_such_type
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import check_name
 from exdbsql.schema.model.ddl_actions import RenameConstraint
-from exdbsql.schema.model.ddl_statements import AlterIndex, AlterSequence, AlterView
+from exdbsql.schema.model.ddl_statements import AlterIndex, AlterView
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.object_errors import duplicate_column, undefined_relation, wrong_kind
 from exdbsql.schema.model.table import CommentKey, View
@@ -25,14 +25,14 @@ def rename_index(dictionary: Dictionary, stmt: AlterIndex) -> Dictionary:
         return rename_constraint(dictionary, table, RenameConstraint(stmt.name, stmt.new_name))
     if (index := dictionary.indexes.get(stmt.name)) is not None and index.exclusion is not None:
         return rename_exclusion(dictionary, index, stmt.new_name)
-    return _renamed(dictionary, stmt, "INDEX")
+    return rename_relation(dictionary, stmt, "INDEX")
 
 
 def rename_view(dictionary: Dictionary, stmt: AlterView) -> Dictionary:
     """The dictionary with the view or its column renamed."""
     if stmt.column is not None and stmt.name in dictionary.views:
         return _rename_view_column(dictionary, dictionary.views[stmt.name], *stmt.column)
-    return _renamed(dictionary, stmt, "VIEW")
+    return rename_relation(dictionary, stmt, "VIEW")
 
 
 def _rename_view_column(dictionary: Dictionary, view: View, old: str, new: str) -> Dictionary:
@@ -47,15 +47,9 @@ def _rename_view_column(dictionary: Dictionary, view: View, old: str, new: str) 
     return dictionary.changed(views=dictionary.views.set(view.name, renamed), comments=comments)
 
 
-def rename_sequence(dictionary: Dictionary, stmt: AlterSequence) -> Dictionary:
-    """The dictionary with the sequence called otherwise."""
-    return _renamed(dictionary, stmt, "SEQUENCE")
-
-
-def _renamed(dictionary: Dictionary, stmt: Any, kind: str) -> Dictionary:
-    """The dictionary with an entry of one of its parts, and the comment on it, under another name."""
-    part = {"INDEX": "indexes", "VIEW": "views", "SEQUENCE": "sequences"}[kind]
-    holders = getattr(dictionary, part)
+def rename_relation(dictionary: Dictionary, stmt: Any, kind: str) -> Dictionary:
+    """The dictionary with an INDEX, a VIEW or a SEQUENCE under another name."""
+    holders = getattr(dictionary, {"INDEX": "indexes", "VIEW": "views", "SEQUENCE": "sequences"}[kind])
     if stmt.name not in holders:
         if stmt.name in dictionary.relation_names():
             raise wrong_kind(stmt.name, "an index" if kind == "INDEX" else f"a {kind.lower()}")
@@ -66,6 +60,4 @@ def _renamed(dictionary: Dictionary, stmt: Any, kind: str) -> Dictionary:
     require_new_relation(stmt.new_name, dictionary.relation_names())
     if kind != "INDEX":  # which is of no type
         require_no_such_type(stmt.new_name, dictionary.types)
-    moved = holders.edited([(stmt.new_name, replace(holders[stmt.name], name=stmt.new_name))], (stmt.name,))
-    comments = renamed_comments(dictionary, stmt.name, stmt.new_name, kind, "COLUMN")
-    return dictionary.changed(**{part: moved, "comments": comments})
+    return with_new_names(dictionary, relation={stmt.name: stmt.new_name})

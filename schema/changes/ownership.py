@@ -35,7 +35,7 @@ from exdbsql.schema.model.ddl_actions import (
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.search_path import missing_schema
-from exdbsql.schema.model.table import ForeignKey, IndexDef, UniqueKey
+from exdbsql.schema.model.table import IndexDef, UniqueKey
 from exdbsql.schema.structures.copies import replace
 
 
@@ -76,18 +76,22 @@ def authorize_ddl(dictionary: Dictionary, statement: ddl.DdlStatement, *, may_ad
     altered = [key for key in _altered(dictionary, statement) if key is not None]
     named = [key.name for key in altered if key.kind not in ("schema", "database")]
     read = sorted(read_relations(statement.view.query)) if isinstance(statement, ddl.CreateView) else []
-    for name in (*created, *named, *read, *_referenced(statement)):
+    parents = [key.parent for key in ddl.added_foreign_keys(statement)]
+    for name in (*created, *named, *read, *parents):
         access.require(user, schema_key(name), "USAGE")
     for key in altered:
         if not (is_drop and access.owns(user, schema_key(key.name))):
             access.require_owner(user, key)
-    for name in (created or named) if _adds_name(statement) else ():
+    adds_name = renames_relation(statement) or isinstance(
+        statement, ddl.CreateTable | ddl.CreateView | ddl.CreateSequence | ddl.CreateIndex | ddl.CreateType
+    )
+    for name in (created or named) if adds_name else ():
         access.require(user, schema_key(name), "CREATE")
     if isinstance(statement, ddl.AlterTable) and not may_add_relations and adds_relation(dictionary, statement):
         access.require(user, schema_key(statement.name), "CREATE")
     if isinstance(statement, ddl.AlterTable) and _switches_keys(dictionary, statement):
         raise denied('permission denied: "RI_ConstraintTrigger" is a system trigger')
-    for parent in _referenced(statement):
+    for parent in parents:
         if parent in dictionary.tables:
             access.require(user, ObjectKey("table", parent), "REFERENCES")
 
@@ -172,41 +176,24 @@ def _altered(dictionary: Dictionary, statement: ddl.DdlStatement) -> list[Object
     return [relation_key(dictionary, name) for name in names]
 
 
-def _adds_name(statement: ddl.DdlStatement) -> bool:
+def renames_relation(statement: ddl.DdlStatement) -> bool:
+    """Whether a statement is RENAME TO for a table, a view, an index or a sequence."""
     match statement:
         case ddl.AlterTable():
             return any(isinstance(action, RenameTable) for action in statement.actions)
         case ddl.AlterView() | ddl.AlterIndex() | ddl.AlterSequence():
             return statement.new_name not in (None, statement.name)
-    return isinstance(statement, (ddl.CreateTable, ddl.CreateView, ddl.CreateSequence, ddl.CreateIndex, ddl.CreateType))
-
-
-def _referenced(statement: ddl.DdlStatement) -> list[str]:
-    if isinstance(statement, ddl.CreateTable):
-        return [key.parent for key in statement.table.foreign_keys]
-    return [
-        added.constraint.parent
-        for action in (statement.actions if isinstance(statement, ddl.AlterTable) else ())
-        for added in (action.constraints if isinstance(action, AddColumn) else (action,))
-        if isinstance(added, AddConstraint) and isinstance(added.constraint, ForeignKey)
-    ]
+    return False
 
 
 def with_owners(before: Dictionary, made: Dictionary, statement: ddl.DdlStatement) -> Dictionary:
-    """`made`, with lists for new objects, moved lists for renamed ones, and none for dropped ones."""
+    """`made`, with lists for new objects, and none for dropped ones."""
     access, options = made.access, made.access.view_options
     if access is INITIAL_ACCESS and not isinstance(statement, ddl.CreateView):
         return made
-    renamed: dict[ObjectKey, ObjectKey] = {}
-    match statement:
-        case ddl.CreateView(view):
-            options -= {(view.name, option) for option in VIEW_OPTIONS}
-            options |= {(view.name, option) for option in statement.options}
-        case ddl.AlterView(name, new_name):
-            renamed[ObjectKey("view", new_name)] = ObjectKey("view", name)
-            options |= {(new_name, option) for of, option in options if of == name}
-        case ddl.AlterType(name, ddl.RenameType(new_name)):
-            renamed[ObjectKey("type", new_name)] = ObjectKey("type", name)
+    if isinstance(statement, ddl.CreateView):
+        options -= {(statement.view.name, option) for option in VIEW_OPTIONS}
+        options |= {(statement.view.name, option) for option in statement.options}
     gone: list[ObjectKey] = []
     lists: dict[ObjectKey, Acl] = {}
     for old, key in _changed_objects(before, made):
@@ -216,8 +203,8 @@ def with_owners(before: Dictionary, made: Dictionary, statement: ddl.DdlStatemen
         column = made.sequences[key.name].owned_by if key.kind == "sequence" else None
         table = None if column is None else ObjectKey("table", column[0])
         table_owner = None if table is None else (lists.get(table) or access.acl(table)).owner
-        if former := renamed.get(key, old):
-            lists[key] = access.acl(former)
+        if old is not None:
+            lists[key] = access.acl(old)
         else:
             owner = statement.role if table_owner is None or isinstance(statement, ddl.CreateSequence) else table_owner
             lists[key] = new_acl(access, key, owner)

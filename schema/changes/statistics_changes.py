@@ -63,7 +63,7 @@ def check_statistics(dictionary: Dictionary, made: ExtendedStatistics, role: str
 
 
 def with_current_statistics(before: Dictionary, made: Dictionary, statement: ddl.DdlStatement) -> Dictionary:
-    """`made`, whose statistics objects follow renames. An object is dropped with its table or any of its columns."""
+    """`made`, whose statistics objects follow renamed columns. An object is dropped with its table or any of its columns."""
     entries: dict[Entry, Any] = {}
     for old, new in changed_tables(before, made) if made.statistics else ():
         if old is None:
@@ -77,6 +77,6 @@ def with_current_statistics(before: Dictionary, made: Dictionary, statement: ddl
             keys = tuple(with_renamed_columns(key, renames) for key in one.keys)
             if new is None or not all(kept.issuperset(referenced_columns(key)) for key in keys):
                 entries |= {("statistics", name): None, ("objects", ObjectKey("statistics", name)): None}
-            elif (new.name, keys) != (one.table, one.keys):
-                entries["statistics", name] = one._replace(table=new.name, keys=keys)
+            elif keys != one.keys:
+                entries["statistics", name] = one._replace(keys=keys)
     return replace(made, **with_entries(made, entries)) if entries else made

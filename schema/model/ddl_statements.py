@@ -11,13 +11,13 @@ from typing import Any, NamedTuple, TypeAlias
 
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.access_actions import AccessAction
-from exdbsql.schema.model.ddl_actions import AlterAction
+from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, AlterAction
 from exdbsql.schema.model.partitions import Bound
 from exdbsql.schema.model.policies import Command, PolicyClauses
 from exdbsql.schema.model.routines import Routine, RoutineName
 from exdbsql.schema.model.schema_objects import SchemaObject
 from exdbsql.schema.model.sequences import SequenceOptions
-from exdbsql.schema.model.table import CommentKey, IndexDef, Table, View
+from exdbsql.schema.model.table import CommentKey, ForeignKey, IndexDef, Table, View
 from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.composite_types import Attribute
@@ -663,3 +663,15 @@ def command_tag(stmt: DdlStatement) -> str:
         is_comment = isinstance(stmt, AlterObject) and "comment" in stmt.fields
         return "COMMENT" if is_comment else words.replace("OBJECT", stmt.kind.upper())
     return "COMMENT" if words.startswith("COMMENT") else words
+
+
+def added_foreign_keys(stmt: DdlStatement) -> list[ForeignKey]:
+    """The foreign keys that CREATE TABLE or ALTER TABLE declares."""
+    if isinstance(stmt, CreateTable):
+        return list(stmt.table.foreign_keys)
+    return [
+        added.constraint
+        for action in (stmt.actions if isinstance(stmt, AlterTable) else ())
+        for added in (action.constraints if isinstance(action, AddColumn) else (action,))
+        if isinstance(added, AddConstraint) and isinstance(added.constraint, ForeignKey)
+    ]

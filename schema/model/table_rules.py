@@ -4,7 +4,7 @@ Each rule is a separate function, so the parser can report its error with a posi
 `complete_index` apply all rules, for definitions that were not parsed from text. The SQLSTATEs are PostgreSQL's.
 """
 
-from collections.abc import Collection, Container, Iterable, Mapping
+from collections.abc import Callable, Collection, Container, Iterable, Mapping
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
@@ -198,38 +198,21 @@ def _name_constraints(table: Table, taken: Container[str]) -> Table:
         if key.name:
             require_new_relation(key.name, relations)
 
-    def named_key(key: UniqueKey, suffix: str, columns: tuple[str, ...]) -> UniqueKey:
-        if key.name:
-            return key
-        name = combined_name(table.name, columns, suffix, TakenNames(relations, own))
+    def named(one: UniqueKey | Check | ForeignKey) -> UniqueKey | Check | ForeignKey:
+        if one.name:
+            return one
+        if isinstance(one, Check):
+            name = default_check_name(table.name, one.expression, own)
+        elif isinstance(one, ForeignKey):
+            name = combined_name(table.name, one.columns, "fkey", own)
+        elif one is table.primary_key or one.is_primary:
+            name = combined_name(table.name, (), "pkey", TakenNames(relations, own))
+        else:
+            name = combined_name(table.name, one.columns, "key", TakenNames(relations, own))
         own.add(name)
-        return replace(key, name=name)
+        return replace(one, name=name)
 
-    def named_check(check: Check) -> Check:
-        if check.name:
-            return check
-        name = default_check_name(table.name, check.expression, own)
-        own.add(name)
-        return replace(check, name=name)
-
-    def named_foreign_key(key: ForeignKey) -> ForeignKey:
-        if key.name:
-            return key
-        name = combined_name(table.name, key.columns, "fkey", own)
-        own.add(name)
-        return replace(key, name=name)
-
-    primary = named_key(table.primary_key, "pkey", ()) if table.primary_key else None
-    return replace(
-        table,
-        primary_key=primary,
-        uniques=tuple(
-            named_key(key, "pkey", ()) if key.is_primary else named_key(key, "key", key.columns)
-            for key in table.uniques
-        ),
-        checks=tuple(map(named_check, table.checks)),
-        foreign_keys=tuple(map(named_foreign_key, table.foreign_keys)),
-    )
+    return with_constraints(table, named)
 
 
 def has_unique_key(table: Table, columns: Iterable[str], indexes: Iterable[IndexDef] = ()) -> bool:
@@ -243,14 +226,15 @@ def has_unique_key(table: Table, columns: Iterable[str], indexes: Iterable[Index
 
 def with_constraint_names(table: Table) -> Table:
     """The table with the stored names of its constraints in its own schema."""
+    return with_constraints(table, lambda one: replace(one, name=sibling_name(table.name, one.name)))
 
-    def placed(constraint: Any) -> Any:
-        return constraint and replace(constraint, name=sibling_name(table.name, constraint.name))
 
+def with_constraints(table: Table, change: Callable[[Any], Any]) -> Table:
+    """The table with its keys, checks and foreign keys replaced, in this order. None removes one."""
     return replace(
         table,
-        primary_key=placed(table.primary_key),
-        uniques=tuple(map(placed, table.uniques)),
-        checks=tuple(map(placed, table.checks)),
-        foreign_keys=tuple(map(placed, table.foreign_keys)),
+        primary_key=table.primary_key and change(table.primary_key),
+        uniques=tuple(filter(None, map(change, table.uniques))),
+        checks=tuple(filter(None, map(change, table.checks))),
+        foreign_keys=tuple(filter(None, map(change, table.foreign_keys))),
     )
