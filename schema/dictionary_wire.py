@@ -18,13 +18,10 @@ from exdbsql.schema.model.table import (
     CommentKey,
 )
 from exdbsql.schema.model.wire import (
-    index_for_released_clients,
     index_from_wire,
     index_to_wire,
-    is_text_for_released_clients,
     sequence_from_wire,
     sequence_to_wire,
-    table_for_released_clients,
     table_from_wire,
     table_to_wire,
     type_from_wire,
@@ -36,58 +33,48 @@ from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.persistent_map import PersistentMap
 
 
-def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> dict[str, Any]:
-    """The dictionary, ids and version included, as lists and dicts that the codec packs.
+def dictionary_to_wire(dictionary: Dictionary) -> dict[str, Any]:
+    """The dictionary, ids and version included, as lists and dicts that the codec packs."""
+    references = [[*entry, list(map(list, named))] for entry, named in sorted(dictionary.references.terms.items())]
+    databases = {name: dict(values) for name, values in sorted(dictionary.databases.items())}
+    column_ids = [[one, dict(ids)] for one, ids in sorted(dictionary.shared_column_ids.items())]
+    packed = {
+        **visible_parts_to_wire(dictionary),
+        **({"references": references} if references else {}),
+        **({"databases": databases} if databases != {"": {}} else {}),
+        **({"access": access_to_wire(dictionary.access)} if dictionary.access != INITIAL_ACCESS else {}),
+        **({} if dictionary.layouts.since is None else {"layouts": layouts_to_wire(dictionary.layouts)}),
+        **({"column_ids": column_ids} if column_ids else {}),
+    }
+    # A server that lacks an optional part must fail to read it. Otherwise it would serve tables without their policies.
+    is_extended = any(part.is_definition and name in packed for name, part in OPTIONAL_PARTS.items())
+    return {"extended": packed} if is_extended else packed
 
-    `for_client` omits roles and privileges, which include password verifiers.
-    """
-    has_access = not for_client and dictionary.access != INITIAL_ACCESS
-    databases = {name: {} if for_client else dict(values) for name, values in sorted(dictionary.databases.items())}
-    terms = {} if for_client else dictionary.references.terms
-    references = [[*entry, list(map(list, named))] for entry, named in sorted(terms.items())]
+
+def visible_parts_to_wire(dictionary: Dictionary) -> dict[str, Any]:
+    """The parts that any client may see. They have no roles, whose entries include password verifiers."""
     code = {part: sorted(getattr(dictionary, part).items()) for part in CODE_PARTS}
     extensions = sorted(map(list, dictionary.extensions.values()))
     # Released clients cannot read this field in a table.
     unenforced = {
         name: replace(t, enforces_references=True) for name, t in dictionary.tables.items() if not t.enforces_references
     }
-    indexes = [index for _, index in sorted(dictionary.indexes.items())]
-    if for_client:
-        indexes = [index.with_padding(is_ignored=False) for index in indexes]
-    # Nor can they read the method of an index or an EXCLUDE constraint.
-    simple = list(map(index_for_released_clients, indexes)) if for_client else indexes
-    # Nor can they read the types that they get as text.
-    types = [made for _, made in sorted(dictionary.types.items())]
-    tables = [table for _, table in sorted(dictionary.tables.updated(unenforced).items())]
-    known = [made for made in types if not (for_client and is_text_for_released_clients(made))]
-    shown = list(map(table_for_released_clients, tables)) if for_client else tables
-    column_ids = [] if for_client else [[one, dict(ids)] for one, ids in sorted(dictionary.shared_column_ids.items())]
-    packed = {
-        **({"declared_types": list(map(type_to_wire, types))} if known != types else {}),
-        **({"declared_tables": list(map(table_to_wire, tables))} if shown != tables else {}),
-        **({"declared_indexes": list(map(index_to_wire, indexes))} if simple != indexes else {}),
+    tables = dictionary.tables.updated(unenforced)
+    return {
         **({"unenforced": sorted(unenforced)} if unenforced else {}),
         **{part: [definitions_to_wire(group) for _, group in groups] for part, groups in code.items() if groups},
         **({"extensions": extensions} if extensions else {}),
         **{part: part_to_wire(part, entries) for part in OPTIONAL_PARTS if (entries := getattr(dictionary, part))},
-        **({"references": references} if references else {}),
         **({"schemas": sorted(dictionary.schemas)} if dictionary.schemas != {PUBLIC_SCHEMA} else {}),
-        **({"databases": databases} if databases != {"": {}} else {}),
-        **({"access": access_to_wire(dictionary.access)} if has_access else {}),
-        **({} if for_client or dictionary.layouts.since is None else {"layouts": layouts_to_wire(dictionary.layouts)}),
-        **({"column_ids": column_ids} if column_ids else {}),
         "version": dictionary.version,
         "next_table_id": dictionary.next_table_id,
-        "types": list(map(type_to_wire, known)),
-        "tables": list(map(table_to_wire, shown)),
-        "indexes": list(map(index_to_wire, simple)),
+        "types": [type_to_wire(made) for _, made in sorted(dictionary.types.items())],
+        "tables": [table_to_wire(table) for _, table in sorted(tables.items())],
+        "indexes": [index_to_wire(index) for _, index in sorted(dictionary.indexes.items())],
         "sequences": [sequence_to_wire(made) for _, made in sorted(dictionary.sequences.items())],
         "views": [view_to_wire(view) for _, view in sorted(dictionary.views.items())],
         "comments": sorted([key.kind, key.name, key.part, text] for key, text in dictionary.comments.items()),
     }
-    # A server that lacks an optional part must fail to read it. Otherwise it would serve tables without their policies.
-    is_extended = any(part.is_definition and name in packed for name, part in OPTIONAL_PARTS.items())
-    return {"extended": packed} if is_extended and not for_client else packed
 
 
 def dictionary_from_wire(packed: Any) -> Dictionary:

@@ -8,7 +8,6 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any
 
-from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.model.conflict_policy import NO_POLICY, parse_policy
 from exdbsql.schema.model.partitions import partition_key_from_wire, partition_of_from_wire, partitioning_to_wire
 from exdbsql.schema.model.table import (
@@ -27,7 +26,6 @@ from exdbsql.schema.model.table import (
     UniqueKey,
     View,
 )
-from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
 from exdbsql.schema.types.nested_types import (
     PADDED,
@@ -37,8 +35,8 @@ from exdbsql.schema.types.nested_types import (
     structure_to_wire,
 )
 from exdbsql.schema.types.range_types import RangeType
-from exdbsql.schema.types.sql_types import CHAR, TEXT, SqlType, array_of, enum_type
-from exdbsql.schema.types.type_names import parse_declared_type, parse_type, stored_type_sql, unreserved_folder
+from exdbsql.schema.types.sql_types import SqlType, enum_type
+from exdbsql.schema.types.type_names import parse_declared_type, parse_type, stored_type_sql
 
 
 def table_to_wire(table: Table) -> list[Any]:
@@ -81,51 +79,6 @@ def type_to_wire(enum: SqlType) -> list[Any]:
     if isinstance(enum, Domain):
         return [enum.name, stored_type_sql(enum.base), enum.not_null, enum.default, list(map(list, enum.checks))]
     return [enum.name, list(enum.labels or ())]
-
-
-def is_text_for_released_clients(t: SqlType) -> bool:
-    """Whether released clients lack a type, so that they get its values as text or as those of its base."""
-    if isinstance(t, Domain) and not is_plain_domain(t):
-        return True
-    base = base_and_domain(t)[0]
-    inner = base.element or base
-    return (
-        inner.is_composite
-        or isinstance(inner, RangeType)
-        or inner.is_oid_alias
-        or inner == CHAR
-        or (not inner.is_enum and bool(listing("types", inner.name) or unreserved_folder(inner.name)))
-    )
-
-
-def table_for_released_clients(table: Table) -> Table:
-    """The table with the column types and options that released clients see."""
-    columns = tuple(
-        replace(one, type=array_of(TEXT) if one.type.is_array else TEXT, domain=None)
-        if is_text_for_released_clients(one.type)
-        else replace(one, domain=None)
-        if one.domain and not is_plain_domain(one.domain)
-        else one
-        for one in table.columns
-    )
-    return replace(
-        table,
-        columns=columns,
-        storage="auto",
-        on_conflict=NO_POLICY,
-        strict_conflicts=False,
-        on_error="abort",
-        counters=(),
-        partition_key=None,
-        partition_of=None,
-    )
-
-
-def index_for_released_clients(index: IndexDef) -> IndexDef:
-    """The index without its method, its collations and its EXCLUDE operators."""
-    simple = index.as_btree().without_inert_collations()
-    columns = tuple(replace(one, collation=None, key_rule=None) for one in simple.columns)
-    return replace(simple, columns=columns, exclusion=None)
 
 
 def _has_structure(t: SqlType) -> bool:

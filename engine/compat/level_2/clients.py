@@ -1,16 +1,28 @@
 """The dictionary in a form that the clients of all releases read."""
 
+from collections.abc import Callable
 from typing import Any
 
 from exdbsql.engine.compat.level_2.gate import value_forms
 from exdbsql.engine.compat.level_2.inventory import unknown_fields
-from exdbsql.schema.dictionary_wire import dictionary_to_wire
+from exdbsql.schema.dictionary_wire import visible_parts_to_wire
+from exdbsql.schema.extensions.manifests import listing
+from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import IndexDef, Table
+from exdbsql.schema.model.wire import index_to_wire, table_to_wire, type_to_wire
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.structures.persistent_map import persistent
+from exdbsql.schema.types.domain_types import Domain, base_and_domain
+from exdbsql.schema.types.nested_types import is_plain_domain
+from exdbsql.schema.types.range_types import RangeType
+from exdbsql.schema.types.sql_types import CHAR, TEXT, SqlType, array_of
+from exdbsql.schema.types.type_names import unreserved_folder
 
 
 def dictionary_for_client(dictionary: Dictionary) -> dict[str, Any]:
     """The wire form for any client. What a client of level 2 cannot read goes under a key that it ignores."""
-    packed, newer = dictionary_to_wire(dictionary, for_client=True), {}
+    packed, newer = _for_level_1(dictionary), {}
     if any(value_forms((*dictionary.types.values(), *dictionary.tables.values(), *dictionary.indexes.values()))):
         newer = {key: packed.pop(key) for key in list(packed) if key.startswith("declared_")}
     if any(any(unknown_fields(view)) for view in dictionary.views.values()):
@@ -21,3 +33,68 @@ def dictionary_for_client(dictionary: Dictionary) -> dict[str, Any]:
             newer[part] = packed[part]
             packed[part] = [group for group, hides in zip(newer[part], is_newer, strict=True) if not hides]
     return {**packed, "newer": newer} if newer else packed
+
+
+def _for_level_1(dictionary: Dictionary) -> dict[str, Any]:
+    """The oldest clients get simpler types, tables and indexes. Later ones prefer those under the keys "declared_"."""
+    indexes = {name: one.with_padding(is_ignored=False) for name, one in sorted(dictionary.indexes.items())}
+    packed = visible_parts_to_wire(replace(dictionary, indexes=persistent(indexes)))
+    if set(dictionary.databases) != {""}:
+        packed["databases"] = {name: {} for name in sorted(dictionary.databases)}
+    types = [one for _, one in sorted(dictionary.types.items())]
+    tables = [replace(one, enforces_references=True) for _, one in sorted(dictionary.tables.items())]
+    forms: list[tuple[str, Callable[[Any], Any], list[Any], list[Any]]] = [
+        ("types", type_to_wire, types, [one for one in types if not _is_text(one)]),
+        ("tables", table_to_wire, tables, list(map(_simple_table, tables))),
+        ("indexes", index_to_wire, list(indexes.values()), list(map(_simple_index, indexes.values()))),
+    ]
+    for part, to_wire, declared, simple in forms:
+        if simple != declared:
+            packed[f"declared_{part}"] = packed[part]
+        packed[part] = list(map(to_wire, simple))
+    return packed
+
+
+def _is_text(t: SqlType) -> bool:
+    """Whether released clients lack a type, so that they get its values as text or as those of its base."""
+    if isinstance(t, Domain) and not is_plain_domain(t):
+        return True
+    base = base_and_domain(t)[0]
+    inner = base.element or base
+    return (
+        inner.is_composite
+        or isinstance(inner, RangeType)
+        or inner.is_oid_alias
+        or inner == CHAR
+        or (not inner.is_enum and bool(listing("types", inner.name) or unreserved_folder(inner.name)))
+    )
+
+
+def _simple_table(table: Table) -> Table:
+    """The table with the column types and options that released clients see."""
+    columns = tuple(
+        replace(one, type=array_of(TEXT) if one.type.is_array else TEXT, domain=None)
+        if _is_text(one.type)
+        else replace(one, domain=None)
+        if one.domain and not is_plain_domain(one.domain)
+        else one
+        for one in table.columns
+    )
+    return replace(
+        table,
+        columns=columns,
+        storage="auto",
+        on_conflict=NO_POLICY,
+        strict_conflicts=False,
+        on_error="abort",
+        counters=(),
+        partition_key=None,
+        partition_of=None,
+    )
+
+
+def _simple_index(index: IndexDef) -> IndexDef:
+    """The index without its method, its collations and its EXCLUDE operators."""
+    simple = index.as_btree().without_inert_collations()
+    columns = tuple(replace(one, collation=None, key_rule=None) for one in simple.columns)
+    return replace(simple, columns=columns, exclusion=None)

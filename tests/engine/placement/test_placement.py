@@ -10,6 +10,7 @@ import pytest
 
 import exdbsql
 from exdbsql.database.database import Database
+from exdbsql.engine.compat.level_2.clients import dictionary_for_client
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.settings import StorageSettings
@@ -110,7 +111,7 @@ def test_the_option_is_kept(database, sql, create):
     assert places(database) == {"t": "disk", "other": "memory"}
     assert sql("SELECT reloptions FROM pg_class WHERE relname = 't'").fetchall() == [(None,)]  # for pg_dump
     made = database.engine.dictionary
-    copies = [dictionary_from_wire(dictionary_to_wire(made, for_client=one)) for one in (False, True)]
+    copies = [dictionary_from_wire(to_wire(made)) for to_wire in (dictionary_to_wire, dictionary_for_client)]
     assert {one.table("t").storage for one in (*copies, exdbsql.load_dictionary(made.to_sql()))} == {"disk"}
     sql("ALTER TABLE t RESET (storage)")
     assert database.engine.dictionary.table("t").storage == "auto"

@@ -7,6 +7,7 @@ import pytest
 import exdbsql
 from exdbsql.api import load_dictionary
 from exdbsql.database.database import Database
+from exdbsql.engine.compat.level_2.clients import dictionary_for_client
 from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
@@ -51,7 +52,7 @@ def test_errors_name_the_extension(con):
 def test_a_schema_survives_its_script_and_its_wire_form(con):
     dictionary = load_dictionary(SCHEMA)
     assert dictionary_from_wire(dictionary_to_wire(dictionary)) == dictionary
-    assert dictionary_from_wire(dictionary_to_wire(dictionary, for_client=True)) == dictionary
+    assert dictionary_from_wire(dictionary_for_client(dictionary)) == dictionary
     assert canonical(dictionary).difference(dictionary) == []
     assert "extension citext" in load_dictionary("CREATE EXTENSION citext").difference(load_dictionary(""))[0]
     for statement in DumpScript(dictionary, "").before_rows():
