@@ -263,10 +263,10 @@ class AsyncConnection(AsyncClusterCalls):
         if borrowed is not None:
             fibers.give_back(borrowed)
 
-    def __del__(self) -> None:
+    def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
         """A connection that was forgotten gives back what it has of the loop, in the loop's thread; at the end of the program nobody wants it."""
         borrowed: Fibers | None = getattr(self, "_fibers", None)
-        if borrowed is not None and not sys.is_finalizing():
+        if borrowed is not None and not is_finalizing():
             try:
                 self._loop.call_soon_threadsafe(fibers.give_back, borrowed)
             except RuntimeError:  # it is closed

@@ -208,10 +208,10 @@ class Connection:
             self._closed = True
             self._session.close()
 
-    def __del__(self) -> None:
+    def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
         """A connection that was forgotten must not keep its snapshot, nor its place at the server. At the end of the process all of that ends
-        by itself, and a lock may have gone with the thread that held it."""
-        if not sys.is_finalizing():
+        by itself, and a lock may have gone with the thread that held it. The module's globals may be gone by then, too."""
+        if not is_finalizing():
             with contextlib.suppress(Exception):
                 if not self._closed:
                     self._closed = True

@@ -18,3 +18,8 @@ def test_a_program_with_a_statement_timeout_ends_though_its_connection_is_open()
     """The thread that watches statements ends with the interpreter at any place, with a lock in its hands for example."""
     for _ in range(2):
         subprocess.run([sys.executable, "-c", PROGRAM], check=True, timeout=DEADLINE_S)
+
+
+def test_a_frozen_connection_prints_nothing_at_exit() -> None:
+    program = "import gc, exdbsql\ncon = exdbsql.connect()\ncon.execute('SELECT 1')\ngc.freeze()"
+    assert subprocess.check_output([sys.executable, "-c", program], stderr=subprocess.STDOUT) == b""
