@@ -19,6 +19,7 @@ from exdbsql.engine.disk.scrub import Scrub
 from exdbsql.engine.mvcc import old_snapshots, staged_batch
 from exdbsql.engine.placement import settings as storage_settings
 from exdbsql.engine.txn.large import spilling
+from exdbsql.schema.memory.collector import paused_collections
 
 HERE = Path(__file__).parent
 # Behind the package, which tests/exdbsql must not hide. examples/ is no package either: the tests use its modules as a reader would.
@@ -92,8 +93,17 @@ def pytest_runtest_teardown():
         pytest.fail(logged, pytrace=False)
 
 
-def pytest_collection_finish() -> None:
-    """Modules and thousands of tests stay to the end. Each full collection would go through them all, while the nodes of this process stand still."""
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    with paused_collections():
+        return (yield)
+
+
+@pytest.fixture(autouse=True, scope="module")
+def _frozen_survivors() -> None:
+    """Modules, tests and reports stay to the end. Each full collection would visit them all, while the nodes of this process stand still.
+
+    Freezing once is not enough, because `serve()` and some tests unfreeze everything."""
     gc.collect()
     gc.freeze()
 

@@ -25,6 +25,9 @@ from typing import Any
 INTERPRETERS = 3
 """Programs take turns with them: each hashes strings in its own way, and the three nodes of a cluster must agree although they do."""
 
+PRELUDES: set[str] = set()
+"""First lines of `python -c` programs that select another exdbsql. Each has one interpreter, which runs it before the imports."""
+
 LONGEST_REQUEST = 100_000
 PROGRAM = Path(__file__).with_name("forked_interpreter.py")
 PR_SET_CHILD_SUBREAPER = 36
@@ -41,10 +44,10 @@ def own_terminal() -> None:
 class Interpreter:
     """A process that waits, and forks for each program."""
 
-    def __init__(self) -> None:
+    def __init__(self, prelude: str) -> None:
         self.ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         with theirs:
-            command = [sys.executable, str(PROGRAM), str(theirs.fileno())]
+            command = [sys.executable, str(PROGRAM), str(theirs.fileno()), prelude]
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, pass_fds=[theirs.fileno()])
         atexit.register(self.close)
 
@@ -65,20 +68,21 @@ class Interpreter:
 
 
 _lock = threading.Lock()
-_interpreters: list[Interpreter] = []
+_interpreters: dict[str | int, Interpreter] = {}
 _turns = itertools.cycle(range(INTERPRETERS))
 
 
-def _start(request: bytes, files: list[int]) -> int:
+def _start(command: list[str], request: bytes, files: list[int]) -> int:
+    prelude = next((line for line in PRELUDES if command[1:2] == ["-c"] and command[2].startswith(line)), "")
     with _lock:
-        turn = next(_turns)
-        if turn == len(_interpreters):
-            _interpreters.append(Interpreter())
+        turn = prelude or next(_turns)
+        if turn not in _interpreters:
+            _interpreters[turn] = Interpreter(prelude)
         try:
             return _interpreters[turn].start(request, files)
         except BaseException:
             # After a test's timeout, the late answer would give the next test the ID of another process.
-            _interpreters[turn] = Interpreter()
+            del _interpreters[turn]
             raise
 
 
@@ -93,7 +97,7 @@ class Popen(subprocess.Popen):  # type: ignore[type-arg]  # text or bytes, as it
             whole(*arguments)
             return
         files = [given["p2cread"], given["c2pwrite"], given["errwrite"]]
-        self.pid = _start(request, [own if file == -1 else file for own, file in enumerate(files)])
+        self.pid = _start(given["args"], request, [own if file == -1 else file for own, file in enumerate(files)])
         self._child_created = True
         pipes = ("p2cread", "p2cwrite", "c2pread", "c2pwrite", "errread", "errwrite")
         self._close_pipe_fds(*(given[name] for name in pipes))  # type: ignore[attr-defined]  # likewise
@@ -129,7 +133,7 @@ def _of_python(environment: dict[str, str]) -> dict[str, str]:
 
 
 def run(
-    command: list[str], *, input: str | None = None, timeout: float = 60, **options: Any
+    command: list[str], *, input: str | None = None, timeout: float | None = 60, **options: Any
 ) -> subprocess.CompletedProcess[str]:
     """`subprocess.run` with text in and out. Without input there is nothing to read."""
     stdin = subprocess.DEVNULL if input is None else subprocess.PIPE

@@ -1,12 +1,13 @@
 """An interpreter that has imported exdbsql, and forks for each program that `forked.py` asks for.
 
-python forked_interpreter.py SOCKET
+python forked_interpreter.py SOCKET PRELUDE
 """
 
 import sys
 
 del sys.path[0]  # this folder's exdbsql are tests
 
+import atexit
 import fcntl
 import gc
 import json
@@ -91,6 +92,8 @@ def run(command: list[str]) -> None:
     else:
         if command[0] == "-m":
             spec = find_spec(command[1])
+            if spec is not None and spec.submodule_search_locations:
+                spec = find_spec(f"{command[1]}.__main__")
             assert spec is not None and spec.origin is not None, command
             del command[0]
             command[0] = file = spec.origin
@@ -107,14 +110,39 @@ def run(command: list[str]) -> None:
     exec(compile(code, file, "exec"), vars(main))  # noqa: S102  to run programs is what this is for
 
 
+def skip_teardown() -> None:
+    """End a node that has stopped without error, after its threads and all other exit handlers.
+
+    Freeing the modules would copy every shared page, which costs more than most tests' work on the node."""
+    if has_stopped:
+        sys.stdout.flush()
+        sys.stderr.flush()
+        os._exit(0)
+
+
 if __name__ == "__main__":
-    for name in IMPORTED:
-        import_module(name)
-    run_path(str(Path(__file__).with_name("advisory_failures.py")))["record"]()
+    has_stopped = False
+    atexit.register(skip_teardown)
+    gc.disable()
+    if prelude := sys.argv[2]:
+        exec(prelude, {})  # noqa: S102
+        for name in (*IMPORTED, "exdbsql.server"):
+            # Modules have moved, and an editable installation would supply a missing one from the working tree.
+            if Path(sys.path[0], f"{name.replace('.', '/')}.py").exists():
+                import_module(name)
+    else:
+        for name in IMPORTED:
+            import_module(name)
+        run_path(str(Path(__file__).with_name("advisory_failures.py")))["record"]()
+    gc.enable()
     gc.collect()
     gc.freeze()  # children leave what they share where it is
     try:
         program = next_program(socket.socket(fileno=int(sys.argv[1])))
     except KeyboardInterrupt:
         os._exit(130)
-    run(program["command"])
+    try:
+        run(program["command"])
+    except SystemExit as end:
+        has_stopped = not end.code and sys.argv[1:2] == ["serve"] and "-c" in sys.argv
+        raise

@@ -1,14 +1,12 @@
 """Runs programs and nodes with the released version of exdbsql, which is extracted from the git history."""
 
-import atexit
 import functools
 import json
 import os
-import shutil
 import subprocess
 import sys
 import tempfile
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -27,6 +25,8 @@ LEVEL_3_COMMIT = "c407822d"
 ROOT = Path(__file__).parent.parent
 LIBRARIES = Path(sys.prefix, "released")
 """make installs here the versions of libraries that the releases require."""
+SOURCES = Path(sys.prefix, "released-sources")
+"""All test processes share these folders, so each release is compiled once."""
 
 
 @functools.cache
@@ -34,6 +34,9 @@ def source(commit=COMMIT):
     """The folder with the released source. Outside CI, the test is skipped if the history lacks the commit."""
     if commit == LEVEL_3_COMMIT:
         pytest.importorskip("rocksdict")
+    folder = SOURCES / commit
+    if folder.exists():
+        return str(folder)
     command = ["git", "-C", str(ROOT), "archive", commit, "exdbsql", "engine", "cluster", "schema", "shell"]
     try:
         archive = subprocess.run(command, capture_output=True, check=True).stdout
@@ -41,22 +44,25 @@ def source(commit=COMMIT):
         if os.environ.get("CI"):
             raise
         pytest.skip(f"this test needs git and the released commit {commit}")
-    folder = tempfile.mkdtemp(prefix="exdbsql-released-")
-    atexit.register(shutil.rmtree, folder)
-    subprocess.run(["tar", "-xC", folder], input=archive, check=True)
-    return folder
+    SOURCES.mkdir(exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=SOURCES) as extracted:
+        subprocess.run(["tar", "-xC", extracted], input=archive, check=True)
+        with suppress(OSError):  # another process was first
+            Path(extracted).rename(folder)
+    return str(folder)
 
 
 def python(code, commit=COMMIT):
     """The command that runs `code` with the released package."""
     select = f"import sys; sys.path[:0] = {[source(commit), str(LIBRARIES)]!r}"
     select += "; import exdbsql; assert exdbsql.__file__.startswith(sys.path[0])"
+    forked.PRELUDES.add(select)
     return [sys.executable, "-c", f"{select}\n{code}"]
 
 
 def run(code, *arguments, commit=COMMIT):
     """Run `code` with the released package and return its output."""
-    done = subprocess.run([*python(code, commit), *map(str, arguments)], capture_output=True, text=True, check=False)
+    done = forked.run([*python(code, commit), *map(str, arguments)], timeout=None)
     assert done.returncode == 0, done.stderr
     return done.stdout
 
@@ -79,7 +85,7 @@ class MixedCluster(LocalCluster):
         return current if node in self.upgraded else [*python(CLI, self.commit), *current[1:]]
 
     def start(self, node):
-        self.popen = forked.Popen if node in self.upgraded else subprocess.Popen
+        self.popen = forked.Popen
         return super().start(node)
 
     def start_all(self):

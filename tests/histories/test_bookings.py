@@ -6,7 +6,6 @@ Nodes are killed and paused, their connections drop, and one misses a migration.
 import importlib.resources
 import os
 import random
-import subprocess
 import sys
 from contextlib import ExitStack, contextmanager, suppress
 
@@ -187,7 +186,7 @@ def problems_of(folder, seed, more_faults=0, commit=None):
     for node in NODES:
         path = folder / f"node{node}.toml"
         path.write_text(path.read_text().replace("[cluster]\n", f'[cluster]\nlisten = "127.0.0.1:{ports[6 + node]}"\n'))
-    cluster = ZonedCluster(folder, popen=subprocess.Popen if commit else forked.Popen)
+    cluster = ZonedCluster(folder, popen=forked.Popen)
     cluster.commit = commit
     with Relays({ports[3 + node]: ports[6 + node] for node in NODES}) as relays, cluster:
         run = Run(cluster, relays)

@@ -3,7 +3,6 @@
 import os
 import re
 import shutil
-import subprocess
 import sys
 import tempfile
 import uuid
@@ -73,7 +72,7 @@ class Nodes(LocalCluster):
         return nodes
 
     def use(self, commit):
-        self.commit, self.popen = commit, subprocess.Popen if commit else forked.Popen
+        self.commit, self.popen = commit, forked.Popen
 
     def cli(self, *arguments):
         program = [str(Path(sys.executable).with_name("exdbsql"))]
@@ -146,9 +145,9 @@ class Target:
         else:
             url = f"exdb://{self._addresses[-1]}/program"
             dump, restore = self.nodes.cli("dump", url), self.nodes.cli("shell", url)
-        _run_tool("the dump failed", [*dump, "-f", script], self._commit)
+        _run_tool("the dump failed", [*dump, "-f", script])
         self.empty()
-        _run_tool("the restore failed", [*restore, "-f", script], self._commit)
+        _run_tool("the restore failed", [*restore, "-f", script])
 
     def close(self):
         if self.nodes is not None:
@@ -156,8 +155,7 @@ class Target:
             self.nodes = None
 
 
-def _run_tool(kind, command, commit):
-    # A forked interpreter has already imported the working tree.
-    done = subprocess.run(command, capture_output=True, text=True, check=False) if commit else forked.run(command)
+def _run_tool(kind, command):
+    done = forked.run(command)
     if done.returncode:
         raise Failure(kind, done.stderr[-2000:])

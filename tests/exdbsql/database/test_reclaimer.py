@@ -36,11 +36,9 @@ def made(monkeypatch):
     monkeypatch.setattr(Disposal, "__init__", record)
     monkeypatch.setattr(reclaimer, "WORTH_BYTES", 1000)
     thresholds = gc.get_threshold()
-    gc.freeze()  # the objects of other tests would make each collection slow
     gc.set_threshold(0)
     yield found
     gc.set_threshold(*thresholds)
-    gc.unfreeze()
 
 
 def strays(made, *databases):

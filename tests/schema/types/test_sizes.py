@@ -64,7 +64,6 @@ def allocated_bytes(value):
     """The memory of a new copy of a value."""
     data, copies = pack(value), [None] * COPIES
     unpack(data)
-    gc.freeze()
     gc.collect()  # This empties the free lists, whose reuse would not be traced.
     tracemalloc.start()
     try:
@@ -74,7 +73,6 @@ def allocated_bytes(value):
         return tracemalloc.get_traced_memory()[0] // COPIES
     finally:
         tracemalloc.stop()
-        gc.unfreeze()
 
 
 @pytest.mark.parametrize("name", [*NAMES, "embedding", "pair", "textrange"])
