@@ -146,7 +146,10 @@ class Applier:
         result = locks_lost() if has_lost_locks else self._machine.apply(index, origin, command)
         if result is not None and self.has_hash():
             self.check.hash.add(index, result)
-        self.duplicates.record(entry, result is None or not isinstance(result, Exception))
+        if entry.node_id in self.core.config.confinement.admissions():
+            self.duplicates.omit(entry)
+        else:
+            self.duplicates.record(entry, result is None or not isinstance(result, Exception))
         if entry.node_id == self._node_id:
             self._settle(entry.node_id, entry.incarnation, entry.number, result)
 

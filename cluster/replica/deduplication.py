@@ -144,14 +144,17 @@ class Deduplicator:
     def record(self, entry: Entry, committed: bool) -> None:
         """Record the outcome of an admitted entry."""
         name = (entry.node_id, entry.incarnation, entry.number)
-        if name not in self._outcomes:  # A confined site can repeat a forgotten incarnation.
-            self._order.append(name)
+        self._order.append(name)
         self._outcomes[name] = committed
         if len(self._order) > KEPT_OUTCOMES:
-            self._forget(self._order.popleft())
+            del self._outcomes[oldest := self._order.popleft()]
+            self._forget(oldest)
+
+    def omit(self, entry: Entry) -> None:
+        """Leave the outcome of an admitted entry unknown. Those of a confined site must not displace others."""
+        self._forget((entry.node_id, entry.incarnation, entry.number))
 
     def _forget(self, name: tuple[int, ...]) -> None:
-        del self._outcomes[name]
         node_id, incarnation, number = name
         node = self._nodes[node_id]
         if incarnation in node.over:

@@ -636,6 +636,8 @@ class TcpTransport:
         if refusal.reason == "secret" or (link.proof is not None and not link.proof.is_complete):
             # An unauthenticated refusal must not stop this node.
             self._tell_why(peer, f"authentication with {link.addr} failed: {refusal.message[:200]!r}")
+        elif refusal.reason == "admission":
+            self._tell_why(peer, f"node {peer.node_id} refuses this node: {refusal.message}")
         elif refusal.reason == "site":
             peer.may_be_site = True
         elif refusal.reason == "cluster" and len(peer.addresses()) > 1:

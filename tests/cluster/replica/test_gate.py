@@ -178,10 +178,12 @@ def test_the_verdicts_of_a_site_displace_only_its_own():
     assert agreed.verdicts["0-a"] and len(agreed.verdicts) == 1 + KEPT_SITE_VERDICTS
 
 
-def test_a_site_can_repeat_a_forgotten_incarnation(monkeypatch):
-    monkeypatch.setattr(deduplication, "KEPT_OUTCOMES", 100)
-    known = deduplication.Deduplicator()
-    for incarnation in (*range(1, 70), 1, *range(70, 300)):
-        assert known.begin(SITE, incarnation, known.newest(SITE))
-        known.record(Entry(1, entries.COMMAND, SITE, incarnation, 1, 0, b""), True)
-    assert known.status(Origin(SITE, 299, 1)) == "committed"
+def test_the_commands_of_a_site_displace_no_outcome(cluster, hub, monkeypatch):
+    monkeypatch.setattr(deduplication, "KEPT_OUTCOMES", 2)
+    monkeypatch.setattr(hub.config.confinement, "admit", lambda cluster, command: command)
+    monkeypatch.setattr(hub.config.confinement, "admissions", lambda: {SITE: None})
+    origins = []
+    for node in (hub, *[cluster.nodes[SITE]] * 3):
+        origins.append(Origin(node.core.id, node.config.incarnation, node.submit(b"line")))
+        cluster.run(lambda: hub.applier.duplicates.settled(origins[-1]))
+    assert list(map(hub.applier.duplicates.status, origins)) == ["committed", *["unknown"] * 3]

@@ -90,9 +90,10 @@ def test_a_site_needs_its_own_certificate(chain):
         ask_who_is_there(chain.made.addresses[1], ssl_params=chain.node(2).params.tcp.ssl_params)
 
 
-def test_a_removal_shuts_out_a_connected_site_for_good(chain):
+def test_a_removal_shuts_out_a_connected_site_for_good(chain, caplog):
     chain.run(0, "ALTER CLUSTER REMOVE NODE 1")
     assert [member.node_id for member in chain.node(0).members()] == [0, 2]
+    eventually(lambda: "refuses this node: site 1 has been removed" in caplog.text, "the site logs its removal")
     chain.restart(1)
     chain.await_refusal(1, "has been removed")
     with _connected(chain.made.addresses[0], DEADLINE_S, chain.node(1).params.tcp.ssl_params) as sock:
