@@ -29,6 +29,7 @@ from exdbsql.schema.sqlstate import PROGRAM_LIMIT_EXCEEDED
 
 MAX_OWN_BYTES: Final = 1 << 18
 """The limit for the totals of a confined sender in one row."""
+_MAX_CLEARED_DIGITS: Final = 100
 
 
 class _Side(NamedTuple):
@@ -151,6 +152,12 @@ def _counting_as(tally: Tally, kept: Tally) -> Tally:
     return tally._replace(totals={run: total.counting_as(kept.totals.get(run)) for run, total in tally.totals.items()})
 
 
+def _cleared(sent: Total, known: Total) -> Total:
+    """Take a site's word for the earlier total that it has deleted. Its own totals could add any amount as well."""
+    is_earlier = sent.cleared_at < known.version and sent.overrides <= known.overrides + 1
+    return sent if is_earlier and max(map(len, sent.cleared)) <= _MAX_CLEARED_DIGITS else known.deleted()
+
+
 def with_own_totals(
     store: StoredTable, change: Change, is_own: Callable[[int], bool], latest: int, *, may_delete: bool
 ) -> Change:
@@ -176,7 +183,7 @@ def with_own_totals(
         if is_own(run[0]) and max(total.version, total.cleared_at) <= latest:
             totals[run] = total._replace(overrides=min(total.overrides, (known.overrides if known else 0) + 1))
         elif known is not None:
-            cleared = total if total[2:] <= known[2:] else known.deleted() if may_delete else known
+            cleared = total if total[2:] <= known[2:] else _cleared(total, known) if may_delete else known
             totals[run] = Total._make(min(total[:2], known[:2]) + cleared[2:])
     kept = {run: total for run, total in {**stored.totals, **totals}.items() if node_of(run[0]) == node_of(origin)}
     if len(Tally(kept).to_bytes()) > MAX_OWN_BYTES:

@@ -181,8 +181,10 @@ class Exchange:
             return None
         return SpilledMap(self._database.disk) if store.is_on_disk or placement.allows_disk(store.definition) else None
 
-    def _locked(self, steps: Steps[T], check: Callable[[], None] = lambda: None) -> Steps[T]:
-        """Run `check` and each step under the commit lock, while no installation is in progress."""
+    def _locked(
+        self, steps: Steps[T], check: Callable[[], None] = lambda: None, between: Callable[[], None] = lambda: None
+    ) -> Steps[T]:
+        """Run `check` and each step under the commit lock, while no installation is in progress, and `between` without."""
         while True:
             with self._database.commit_lock:
                 if not (cost := self._cost_of_waiting()):
@@ -191,6 +193,7 @@ class Exchange:
                         cost = next(steps)
                     except StopIteration as end:
                         return cast(T, end.value)
+            between()
             yield cost
 
     def _cost_of_waiting(self) -> int:
@@ -217,7 +220,14 @@ class Exchange:
             ProgrammingError: as `vectors`.
         """
         has_quarantine = any(one.on_error == "quarantine" for one in self._database.dictionary.tables.values())
-        return (yield from self._prepare(operation, shipped, keep, Rejections(len(shipped) if has_quarantine else 0)))
+        sites = self._absent_sites(*(source for source, _ in shipped))
+        rejections = Rejections(len(shipped) if has_quarantine or sites else 0, sites=sites)
+        return (yield from self._prepare(operation, shipped, keep, rejections))
+
+    def _absent_sites(self, *sources: int) -> Collection[int]:
+        """All confined sites, unless this node or a source is one."""
+        sites = self._database.dictionary.access.admissions
+        return () if any(node in sites for node in (node_of(self._database.origin), *sources)) else sites
 
     def prepare_quarantined(
         self,
@@ -235,7 +245,8 @@ class Exchange:
             shipped = [shipment for one in chosen.values() for shipment in one.shipments()]
 
         def steps() -> Steps[Counts]:
-            yield from self._prepare(operation, shipped, keep, Rejections(len(shipped), in_any_table=True))
+            rejections = Rejections(len(shipped), in_any_table=True, is_retry=True, sites=self._absent_sites())
+            yield from self._prepare(operation, shipped, keep, rejections)
             left = self.quarantined(operation)
             with self._database.commit_lock:
                 for name, one in chosen.items():
@@ -280,7 +291,8 @@ class Exchange:
     def _validate(self, pending: PreparedExchange, shipped: Shipped, keep: str | None) -> Steps[list[dict[str, int]]]:
         conflicts = Conflicts(node_of(self._database.origin))
         check, submissions = partial(_check_tables, pending), list[Submission]()
-        taken = yield from self._locked(self._merge(pending, shipped, keep, conflicts, submissions), check)
+        steps = self._merge(pending, shipped, keep, conflicts, submissions)
+        taken = yield from self._locked(steps, check, lambda: submissions[-1].test_ahead() if submissions else None)
         for submission in submissions:
             if not pending.rejections.has_new_refusals:  # Otherwise the next attempt knows what depends on them.
                 yield from submission.check_postponed()
@@ -329,6 +341,7 @@ class Exchange:
             raise conflicts.reserved
         for incoming in pending.live():
             quarantine.leave_gaps(incoming, pending.rejections)
+        yield from quarantine.reject_cascades(pending, self._database.links)
         yield from check_constraints(pending, self._database.links)
         yield from quarantine.reject_dependents(pending, self._database.links)
         self._review_indexes(pending)

@@ -59,6 +59,7 @@ class Incoming:
         quarantined: the number of changes that are set aside. A restart forgets it.
         evicted_unheard: see missed_changes.py. A restart forgets it.
         repeated: see due_changes.py. A restart forgets it, so these changes come once more.
+        senders: the sources so far. A restart forgets them.
         size: the estimated bytes that the shipped rows take in memory.
     """
 
@@ -76,6 +77,7 @@ class Incoming:
     quarantined: int = 0
     evicted_unheard: DotSet = NO_DOTS
     repeated: dict[str, DotSet] = field(default_factory=dict)
+    senders: set[int] = field(default_factory=set)
 
     @property
     def writes(self) -> Mapping[Key, Row | None]:

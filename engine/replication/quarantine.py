@@ -15,17 +15,20 @@ from exdbsql.engine.mvcc.dots.quarantine import QuarantinedChange
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.causality import Causality
-from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange
+from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.engine.replication.rejections import MAX_BYTES, MAX_ROWS, Rejections, reason_of
 from exdbsql.engine.replication.resolution import column_names
 from exdbsql.engine.replication.rows_in_use import KeyLists
 from exdbsql.engine.replication.shipments import form_of
+from exdbsql.engine.txn.constraints import key_text
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference
 from exdbsql.schema.distribution.dot_set import NO_DOTS, DotSet
 from exdbsql.schema.distribution.hybrid_clock import latest_plausible
 from exdbsql.schema.distribution.knowledge import Knowledge, is_site_filter
 from exdbsql.schema.distribution.shipment import EXCLUDED, Change, Condition, ScratchMap, TableShipment
-from exdbsql.schema.errors import Error
+from exdbsql.schema.errors import Error, IntegrityError
+from exdbsql.schema.model.table import ONLY_CHECKS
+from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION
 from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
@@ -132,6 +135,48 @@ def reject_dependents(pending: PreparedExchange, links: ForeignKeyGraph) -> Step
                 for child in children[one].keys_of(value := one.parent_value(lost)):
                     reject(one.child, child, one.missing_parent(value))
         yield 1
+
+
+def reject_cascades(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps[None]:
+    """Reject what ON DELETE has done on the author of a quarantined delete. It runs after `leave_gaps`."""
+    references = [one for store in pending.incoming for one in links.outgoing.get(store, ())]
+    parents = dict.fromkeys(store for one in references for store in one.parent_stores if pending.rejections.sources)
+    due = [(store, one.key, one) for store in parents for one in _entries(pending, store) if one.action == "delete"]
+    detached = dict[Reference, KeyLists]()
+    for store, key, cause in due:  # It grows meanwhile.
+        for one in links.incoming.get(store, ()):
+            incoming = pending.incoming.get(one.child)
+            if incoming is None or one.key.on_delete in ONLY_CHECKS or (parent := store.newest(key)) is None:
+                continue
+            if one not in detached:
+                detached[one], read = KeyLists(one, pending.new_map), one.child_value
+                for keys, rows in incoming.batches():
+                    changes = zip(keys, map(one.child.newest, keys), rows, strict=True)
+                    detached[one].add(
+                        (at, old) for at, old, new in changes if old and not (new and read(new) == read(old))
+                    )
+                    yield len(keys)
+            children = list(detached[one].keys_of(one.parent_value(parent))) if cause.sender in incoming.senders else []
+            for child, dot in zip(children, incoming.dots_of(children), strict=True):
+                is_by_author = dot and (dot[:2] == SETTLED_HERE or node_of(dot[0]) == node_of(cause.dot[0]))
+                if is_by_author and child not in pending.rejections.found.get(one.child, ()):
+                    message = (
+                        f"the change follows the quarantined delete of {key_text(store, key)} of table {store.name}"
+                    )
+                    error = IntegrityError(message, sqlstate=FOREIGN_KEY_VIOLATION)
+                    pending.rejections.add(one.child, child, error, depends=True)
+                    due += [(one.child, child, cause)] if incoming.writes[child] is None else []
+        yield 1
+
+
+def _entries(pending: PreparedExchange, store: StoredTable) -> Iterable[QuarantinedChange]:
+    """The quarantine of a table after an exchange. A delete in another exchange may only await its cascades."""
+    if store.distributed is None:
+        return ()
+    stored, incoming = store.distributed.conflicts.quarantine, pending.incoming.get(store)
+    if incoming is None or not (stored.by_dot or incoming.conflicts.quarantine.by_dot):
+        return [one for one in stored if one.sqlstate != FOREIGN_KEY_VIOLATION]
+    return stored.after(incoming.conflicts.quarantine, incoming.final_knowledge())
 
 
 def leave_gaps(incoming: Incoming, rejections: Rejections) -> None:

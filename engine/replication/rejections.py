@@ -1,12 +1,15 @@
 """Decides whether a row that fails a check aborts its exchange, or goes to the quarantine (:mod:`.quarantine`)."""
 
 import logging
-from collections.abc import Mapping
-from dataclasses import field
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import field, replace
+from itertools import chain
 from typing import Final
 
 from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.dots.version_vectors import node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.sqlstate import PROGRAM_LIMIT_EXCEEDED
@@ -32,6 +35,9 @@ class Rejections:
             that row may be among those.
         refused: by confined sender and table, the keys that it may not change. Other senders' changes of them stay.
         has_new_refusals: whether this attempt has added to those.
+        is_retry: whether the changes come from the quarantine.
+        sites: the confined sites, if their rows must not abort this exchange (rule 12 of row_merge.py).
+        shared: the tables that one of those has changed, with their neighbours by foreign keys.
     """
 
     sources: int = 0
@@ -41,15 +47,30 @@ class Rejections:
     rivals: dict[StoredTable, dict[Key, Error]] = field(default_factory=dict)
     refused: dict[tuple[int, StoredTable], dict[Key, Error]] = field(default_factory=dict)
     has_new_refusals: bool = False
+    is_retry: bool = False
+    sites: Collection[int] = ()
+    shared: set[StoredTable] = field(default_factory=set)
 
     def __bool__(self) -> bool:
         return bool(self.found or self.rivals or self.has_new_refusals)
+
+    def note_shared(self, store: StoredTable, sent: Iterable[int], links: ForeignKeyGraph) -> None:
+        """Extend `shared` for a shipment whose sender knows the origins `sent`."""
+        if self.sites:
+            related = {store, *(one.child for one in links.incoming.get(store, ()))}
+            related.update(*(one.parent_stores for one in links.outgoing.get(store, ())))
+            origins = chain(sent, *(one.distributed.vector for one in related if one.distributed))
+            if any(node_of(origin) in self.sites for origin in origins):
+                self.shared |= related
+
+    def _has_quarantine(self, store: StoredTable) -> bool:
+        return self.in_any_table or store.definition.on_error == "quarantine" or store in self.shared
 
     def refuse(self, source: int, store: StoredTable, errors: Mapping[Key, Error], *, depends: bool = False) -> None:
         """Like `add`, for the changes of one sender."""
         if not errors:
             return
-        if not (self.sources and (depends or self.in_any_table or store.definition.on_error == "quarantine")):
+        if not (self.sources and (depends or self._has_quarantine(store))):
             raise next(iter(errors.values()))
         self.refused.setdefault((source, store), {}).update(errors)
         self.has_new_refusals = True
@@ -61,8 +82,7 @@ class Rejections:
 
         An omitted key fails again if a complete shipment lacks it. There is no change to set aside then.
         """
-        is_allowed = depends or self.in_any_table or store.definition.on_error == "quarantine"
-        if not (self.sources and is_allowed) or key in self.earlier.get(store, ()):
+        if not (self.sources and (depends or self._has_quarantine(store))) or key in self.earlier.get(store, ()):
             raise error
         errors = (self.rivals if is_rival else self.found).setdefault(store, {})
         errors.setdefault(key, error)
@@ -72,7 +92,9 @@ class Rejections:
     def for_next_attempt(self) -> "Rejections":
         """Return the rejections that omit the keys found so far."""
         united = {store: {**self.earlier.get(store, {}), **new} for store, new in (self.found or self.rivals).items()}
-        return Rejections(self.sources, True, {**self.earlier, **united}, refused=self.refused)
+        return replace(
+            self, in_any_table=True, earlier={**self.earlier, **united}, found={}, rivals={}, has_new_refusals=False
+        )
 
     def overflow_of(self, store: StoredTable) -> OperationalError:
         """Return the error of an exchange that would exceed a limit."""

@@ -20,6 +20,8 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
 10. Versions of a row with counter columns are combined (counter_merge.py).
 11. A confined site's changes pass sites/submissions.py first, and lose against a row that its role may not change.
     The site itself leaves conflicts between other nodes to the hub, and gives the hub's winner no new dot.
+12. Each voter judges a site's change alone, so it can clash with another voter's rows. Between trusted nodes, such a
+    table therefore always has a quarantine, which also takes conflicts.
 
 Other commits run between the pieces. A decision to take a row stays valid because its key is reserved in the same step.
 A decision to skip one stays valid because T's knowledge only grows.
@@ -158,7 +160,10 @@ class RowMerge:
                     yield self._overrule(some, DISCARD)
                     continue
                 if submission and some:
-                    some = self._permitted(submission, some)
+                    yield from submission.look_ahead(some, self._target)
+                    some, losers = submission.permitted(some, self._target)
+                    if losers:
+                        self._overrule(losers, POLICY)
                 if self._filter is not None:
                     some = self._apply_filter(some, self._filter)
                 yield max(count, self._merge(columns_of(some)) if some else 0)
@@ -173,6 +178,8 @@ class RowMerge:
         self._filter = piece.row_filter
         self._check_overlap()
         theirs = self._theirs.knowledge
+        self._incoming.senders.add(self._source)
+        self._pending.rejections.note_shared(self._store, theirs.bound, self._database.links)
         if self._filter is None and theirs.is_partial:
             doubtful = doubtful_dots(theirs, node_of(self._database.origin), self._target.knowledge())
             self._vouched = theirs.held - doubtful
@@ -301,12 +308,6 @@ class RowMerge:
         self._pending.note_size(incoming, len(rows), cost)
         return cost
 
-    def _permitted(self, submission: Submission, changes: Sequence[Change]) -> Sequence[Change]:
-        if any(late := submission.too_late(changes, self._target)):
-            self._overrule(columns_of(changes).only(late), POLICY)
-            changes = columns_of(changes).only([not one for one in late])
-        return submission.permitted(changes, self._target)
-
     def _overrule(self, changes: Sequence[Change], rule: str) -> int:
         """Apply rule 9, and return the cost."""
         keys, incoming = [change[0] for change in changes], self._incoming
@@ -391,7 +392,7 @@ class RowMerge:
             elif joined := counting.merged(Version(self._target.row_of(key), mine), theirs, ours, self._theirs):
                 made = joined
             else:
-                self._conflicts.add(self._store, key, self._source, mine[:2], dot, is_blind_write=False)
+                self._report(key, mine[:2], dot, is_blind_write=False)
                 continue
             if self._submission:
                 made = submitted(made, mine, self._source)
@@ -454,9 +455,7 @@ class RowMerge:
             elif not (is_successor or theirs.dot in aliases) and are_separate_writes(ours, theirs):
                 self._log_conflict(theirs, ours, MERGE)
         else:
-            self._conflicts.add(
-                self._store, key, self._source, mine, theirs.dot, is_blind_write=bool(blind or continued)
-            )
+            self._report(key, mine, theirs.dot, is_blind_write=bool(blind or continued))
             return
         if (blind and winner is later) or (is_delivered and winner is theirs):
             if winner is theirs:
@@ -479,6 +478,15 @@ class RowMerge:
             taken.append((key, winner.row, SETTLED_HERE))
         elif winner is theirs:
             taken.append((key, *theirs))
+
+    def _report(self, key: Key, mine: Dot, theirs: Dot, *, is_blind_write: bool) -> None:
+        """Abort the exchange for a conflict, or apply rule 12."""
+        rejections = self._pending.rejections
+        sets_aside = self._store in rejections.shared and not self._submission
+        conflicts = Conflicts(self._conflicts.node_id) if sets_aside else self._conflicts
+        conflicts.add(self._store, key, self._source, mine, theirs, is_blind_write=is_blind_write)
+        if sets_aside:
+            rejections.refuse(self._source, self._store, {key: conflicts.to_error()})
 
     def _protected(self, ours: Version, theirs: Version) -> Version | None:
         """Return the one of two concurrent versions that wins by rule 11, and log the other."""

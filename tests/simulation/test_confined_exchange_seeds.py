@@ -27,7 +27,7 @@ def test_confined_sites_converge(seeds):
     "bug",
     [
         (Submission, "limited", lambda self, gain: gain),
-        (Submission, "permitted", lambda self, changes, target: changes),
+        (Submission, "permitted", lambda self, changes, target: (changes, ())),
         (Delivery, "_withdraws", lambda self, dot, mine: False),
         (Delivery, "_withdraws", lambda self, dot, mine: True),
         (Right, "allows", lambda self, view, rows: [True] * len(rows)),

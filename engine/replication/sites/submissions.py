@@ -6,11 +6,14 @@
 3. A change is an INSERT, UPDATE or DELETE of the hub's row, under the grants and policies of the site's role. It is
    judged before the merge, so a refused change can neither win nor lose a conflict.
 4. WITH CHECK sees the incoming rows of other tables, such as a new parent. It then runs after the merge.
+5. A subquery may scan a table, so it runs without the commit lock, unless the hub's row has changed meanwhile.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
-from itertools import compress, groupby
+from functools import cache, partial
+from itertools import compress, groupby, takewhile
 from operator import itemgetter, lt, not_
 from typing import TYPE_CHECKING, Final
 
@@ -20,21 +23,22 @@ from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all, node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.counter_merge import with_own_totals
 from exdbsql.engine.replication.merge_target import MergeTarget
+from exdbsql.engine.replication.pieces import piece_rows
 from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange
 from exdbsql.engine.replication.sites.rights import Right, SiteRights, row_of_key
 from exdbsql.engine.replication.sites.row_checks import checked_keys, violations
 from exdbsql.engine.txn.constraints import key_text, pending_conflict
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.distribution.dot_set import NO_DOTS, DotSet
+from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot, DotSet
 from exdbsql.schema.distribution.hybrid_clock import latest_plausible
 from exdbsql.schema.distribution.knowledge import Knowledge, is_site_filter, site_filter
 from exdbsql.schema.distribution.shipment import Change, ChangeColumns, ScratchMap, TableShipment, columns_of
-from exdbsql.schema.errors import DataError, Error, NotSupportedError, OperationalError, ProtocolError
+from exdbsql.schema.errors import DataError, Error, NotSupportedError, OperationalError, ProgrammingError, ProtocolError
 from exdbsql.schema.model.admissions import Admission
 from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.sqlstate import DATETIME_FIELD_OVERFLOW, PROGRAM_LIMIT_EXCEEDED
 from exdbsql.schema.threads.steps import Steps
-from exdbsql.schema.types.codec import pack, unpack_tuples
+from exdbsql.schema.types.codec import is_identical, pack, unpack_tuples
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
@@ -44,7 +48,7 @@ MAX_ORIGINS: Final = 10_000
 
 
 class Submission:
-    """One site's shipment of one table. All methods but `check_postponed` need the commit lock."""
+    """One site's shipment of one table. All methods but `test_ahead` and `check_postponed` need the commit lock."""
 
     def __init__(
         self,
@@ -62,6 +66,8 @@ class Submission:
         self._claimed: Knowledge | None = None
         self._last: dict[int, int] = {}  # by origin, the last counter so far
         self._postponed: list[tuple[Right, ScratchMap]] = []
+        self._untested: list[tuple[Right, dict[Key, Row]]] = []
+        self._tested: dict[Right, tuple[dict[Key, Row], dict[Key, Error]]] = {}
 
     def _is_own(self, origin: int) -> bool:
         """Whether the site may introduce changes of an origin."""
@@ -125,14 +131,43 @@ class Submission:
                 raise pending_conflict(self._store, "a row")
 
     def _names_other_rows(self, origin: int, counters: Sequence[int], keys: Sequence[Key]) -> bool:
-        if counters[0] > self._dots.vector.get(origin, 0):
-            return False
-        shipped = dict(zip(counters, keys, strict=True))
-        blocks = self._dots.storage.blocks_between({origin: counters[0] - 1}, {origin: counters[-1]})
-        return any(block[at] != shipped[at] for _, block in blocks for at in block.keys() & shipped.keys())
+        block: Mapping[int, Key] = {}
+        end = 0  # of that block
+        for at, key in zip(takewhile(self._dots.vector.get(origin, 0).__ge__, counters), keys, strict=False):
+            if at > end:
+                _, block = next(self._dots.storage.blocks_between({origin: at - 1}, {origin: at}), (origin, {}))
+                end = max(block, default=at)
+            if block.get(at, key) != key:
+                return True
+        return False
 
-    def permitted(self, some: Sequence[Change], target: MergeTarget) -> Sequence[Change]:
-        """Apply rule 3. Return the changes that pass, and refuse the others."""
+    def look_ahead(self, some: Sequence[Change], target: MergeTarget) -> Steps[None]:
+        """Apply rule 5. Collect the hub's rows for `test_ahead`, which runs between two steps."""
+        changes = columns_of(some)
+        self._tested.clear()
+        for command, deletes in (("UPDATE", False), ("DELETE", True)):
+            with suppress(NotSupportedError, ProgrammingError):  # An unusable policy counts only if a change needs it.
+                if (right := self._rights.of(self._site, self._store, command)).inputs:
+                    keys = compress(changes.keys, ((row is None) == deletes for row in changes.rows))
+                    if rows := {key: row for key in keys if (row := target.row_of(key))}:
+                        self._untested.append((right, rows))
+        if self._untested:
+            yield piece_rows()
+
+    def test_ahead(self) -> None:
+        """Test the rows of `look_ahead`."""
+        while self._untested:
+            right, rows = self._untested.pop()
+            with self._rights.view(self._site) as view:
+                self._tested[right] = rows, _refused(right, view, rows)
+
+    def _refused_now(self, right: Right, view: Transaction, rows: dict[Key, Row]) -> dict[Key, Error]:
+        tested, errors = self._tested.get(right, ({}, {}))
+        new = {key: row for key, row in rows.items() if not is_identical(row, tested.get(key))} if tested else rows
+        return {key: one for key, one in errors.items() if key in rows and key not in new} | _refused(right, view, new)
+
+    def permitted(self, some: Sequence[Change], target: MergeTarget) -> tuple[Sequence[Change], Sequence[Change]]:
+        """Apply rule 3. Return the changes that pass and those that lose against a delete, and refuse the others."""
         changes = columns_of(some)
         judges_tombstones = None in changes.rows and self._judges_tombstones()
         tests = {
@@ -144,9 +179,13 @@ class Submission:
             {one[0] for one in changes if not Tally.of(one[2:]).edit[0]} if self._store.definition.counters else ()
         )
         errors = {key: _from_the_future() for key in compress(changes.keys, map(self._latest.__lt__, changes.counters))}
+        late, winning = set[Key](), cache(self._winning_deletes)
         for key, row, dot in zip(changes.keys, changes.rows, target.dots_of(changes.keys), strict=True):
             old = dot and target.row_of(key)
             if old is None and row is not None:
+                if dot and key not in errors and winning()(dot):
+                    late.add(key)
+                    continue
                 inserted[key] = row
                 if dot and key in without_edit:  # This voter has yet to get the new row of a deleted key.
                     errors[key] = pending_conflict(self._store, key_text(self._store, key))
@@ -154,16 +193,18 @@ class Submission:
                 replaced[key], updated[key] = old, row
             elif old is not None or judges_tombstones:
                 deleted[key] = old or row_of_key(self._store.definition, key)
+        losers = changes.only([key in late for key in changes.keys]) if late else ()
+        changes = changes.only([key not in late for key in changes.keys]) if late else changes
         with self._rights.view(self._site) as view:
             for (command, is_new), rows in filter(itemgetter(1), tests.items()):
                 right = self._rights.of(self._site, self._store, command, is_new=is_new)
-                if is_new and any(store.distributed for store in right.inputs):
+                if is_new and right.inputs:
                     self._postpone(right, rows)
                 else:
-                    errors = _refused(right, view, rows) | errors
+                    errors = self._refused_now(right, view, rows) | errors
             errors = violations(self._store, view, changes.keys, changes.rows) | errors
         self._pending.rejections.refuse(self._site.node_id, self._store, errors)
-        return changes.only([key not in errors for key in changes.keys]) if errors else changes
+        return changes.only([key not in errors for key in changes.keys]) if errors else changes, losers
 
     def _with_own_totals(self, changes: Sequence[Change]) -> list[Change]:
         """A change from the future is refused, and keeps its own totals for a retry."""
@@ -178,28 +219,23 @@ class Submission:
         right = self._rights.of(self._site, self._store, "DELETE")
         return right.is_by_key and not any(one.distributed for one in right.inputs)
 
-    def too_late(self, some: Sequence[Change], target: MergeTarget) -> list[bool]:
-        """Tell which changes update a deleted row, if the role could not insert it again. The delete then wins.
+    def _winning_deletes(self) -> Callable[[Dot], bool]:
+        """A tombstone wins against an update, if the role could not insert the row again.
 
         A site that has seen the delete may have a newer row from another voter, so this voter must first catch up.
+        A retry cannot tell, because the quarantine does not keep the site's vector.
         """
-        if self._rights.of(self._site, self._store, "INSERT", is_new=True).is_granted:
-            return []
+        right = partial(self._rights.of, self._site, self._store)
+        if (
+            self._pending.rejections.is_retry
+            or right("INSERT", is_new=True).is_granted
+            or not right("UPDATE").is_granted
+        ):
+            return lambda _: False
         assert self._claimed is not None
-        foreign = {origin: last for origin, last in self._claimed.bound.items() if not self._is_own(origin)}
+        foreign = {one: last for one, last in self._claimed.bound.items() if node_of(one) != self._site.node_id}
         unsure = NO_DOTS if covers_all(self._dots.knowledge, foreign) else self._claimed.offered
-        may_update, changes = self._rights.of(self._site, self._store, "UPDATE").is_granted, columns_of(some)
-        return [
-            bool(
-                may_update
-                and change[1]
-                and dot
-                and dot not in unsure
-                and change[3] <= self._latest
-                and target.row_of(change[0]) is None
-            )
-            for change, dot in zip(changes, target.dots_of(changes.keys), strict=True)
-        ]
+        return lambda dot: dot not in unsure
 
     def _postpone(self, right: Right, rows: dict[Key, Row]) -> None:
         kept = self._postponed[-1][1] if self._postponed else {}
@@ -225,7 +261,7 @@ class Submission:
                 self._pending.rejections.refuse(
                     self._site.node_id, self._store, _refused(right, view, rows), depends=depends
                 )
-                yield len(rows)
+                yield piece_rows()
 
 
 def _refused(right: Right, view: Transaction, rows: dict[Key, Row]) -> dict[Key, Error]:

@@ -7,6 +7,7 @@ import typed_samples
 from confined_network import ConfinedNetwork
 
 from exdbsql.cluster.exchange import confinement, frames
+from exdbsql.engine.replication.sites.rights import Right
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import TableShipment
 from exdbsql.schema.errors import (
@@ -508,10 +509,14 @@ def test_a_child_that_the_site_has_written_returns_with_its_parent(chain):
     assert ids(net, 1, "line") == []
 
 
-@pytest.mark.parametrize(("options", "grant"), [("", "SELECT, UPDATE"), ("WITH (counters = 'n')", "ALL")])
-def test_an_old_tombstone_on_a_lagging_voter_does_not_beat_an_update(chain, options, grant):
+@pytest.mark.parametrize(
+    ("options", "grant", "relays"),
+    [("", "SELECT, UPDATE", False), ("", "SELECT, UPDATE", True), ("WITH (counters = 'n')", "ALL", False)],
+)
+def test_an_old_tombstone_on_a_lagging_voter_does_not_beat_an_update(chain, options, grant, relays):
     table = f"CREATE DISTRIBUTED TABLE u (id int PRIMARY KEY, n int NOT NULL) {options}"
     net = chain(table, f"GRANT {grant} ON u TO sites", voters=(0, 10))
+    net.admit(1, relays=relays)
     net.run(0, "INSERT INTO u VALUES (1, 1)", "DELETE FROM u")
     net.gather(10, 0)
     net.run(10, "INSERT INTO u VALUES (1, 50)")
@@ -521,6 +526,7 @@ def test_an_old_tombstone_on_a_lagging_voter_does_not_beat_an_update(chain, opti
         net.scatter(1, 0, 10)
     net.everywhere("ALTER TABLE u SET (on_error = quarantine)")
     assert net.scatter(1, 0, 10).quarantined == {("u", 0): 1}
+    assert net.hosts[0].do("resolve_quarantined", {"u": None}, None, keep=None).kept == {"u": 1}
     net.gather(0, 1, 10)
     assert net.run(0, "TABLE u") == net.run(10, "TABLE u") == [(1, 49)]
 
@@ -586,3 +592,104 @@ def test_a_site_corrects_a_row_that_a_voter_with_its_old_tombstone_has_quarantin
     net.scatter(1, 0, 10)
     net.gather(0, 10)
     assert net.run(0, "SELECT n FROM t WHERE id = 'a'") == [(8,)]
+
+
+@pytest.mark.parametrize("action", ["CASCADE", "SET NULL"])
+@pytest.mark.parametrize("keep", [None, "discard"])
+def test_the_cascades_of_a_refused_delete_wait_with_it(chain, action, keep):
+    net = chain(
+        QUARANTINE,
+        f"CREATE DISTRIBUTED TABLE line (id int PRIMARY KEY, t text REFERENCES t ON DELETE {action},"
+        " part_of int REFERENCES line ON DELETE CASCADE)",
+        "GRANT ALL ON line TO sites",
+        grant="SELECT",
+    )
+    net.run(0, "INSERT INTO line VALUES (1, 'a', NULL), (2, NULL, 1), (3, NULL, 2), (4, 'b', NULL)")
+    net.gather(1, 0)
+    before = net.run(0, "TABLE line")[:3]
+    net.run(1, "DELETE FROM t WHERE id = 'a'", "DELETE FROM line WHERE id = 4")
+    after = net.run(1, "TABLE line")
+    for tables in (["line", "t"], ["t", "line"], ["line"]):
+        net.hosts[1].do("scatter", tables, [0])
+        assert net.run(0, "TABLE line") == before
+    net.run(0, "GRANT DELETE ON t TO sites")
+    net.hosts[0].do("resolve_quarantined", {"t": None, "line": None}, None, keep=keep)
+    net.gather(1, 0)
+    assert net.run(0, "TABLE line") == net.run(1, "TABLE line") == (before if keep else after)
+    assert not net.run(0, "SELECT node FROM exdb_quarantine")
+
+
+def test_a_refused_delete_holds_back_no_change_of_another_site(chain):
+    net = chain(QUARANTINE, LINES[0].replace("ENCES t", "ENCES t ON DELETE CASCADE"), *LINES[1:])
+    net.run(0, "INSERT INTO line VALUES (1, 'secret')")
+    net.gather(2, 0)
+    net.run(1, "INSERT INTO t VALUES ('secret', 'site1')", "DELETE FROM t")
+    net.run(2, "DELETE FROM line")
+    assert net.gather(0, 1, 2).quarantined == {("t", 0): 1}
+    assert not ids(net, 0, "line")
+
+
+@pytest.mark.parametrize(
+    ("on_site", "on_voter", "state"),
+    [
+        ("UPDATE t SET n = 8 WHERE id = 'a'", "UPDATE t SET n = 9 WHERE id = 'a'", "40001"),
+        ("UPDATE t SET n = 9 WHERE id = 'a'", "UPDATE t SET n = 9 WHERE id = 'b'", "23505"),
+        ("INSERT INTO line VALUES (1, 'a')", "DELETE FROM t WHERE id = 'a'", "23503"),
+    ],
+)
+def test_a_clash_with_the_row_of_a_site_does_not_stop_the_voters(chain, on_site, on_voter, state):
+    net = chain("CREATE UNIQUE INDEX ON t (n)", *LINES, voters=(0, 10))
+    net.scatter(0, 1, 10)
+    net.run(1, on_site)
+    net.run(10, on_voter, "INSERT INTO t VALUES ('z', 'site2')")
+    with pytest.raises(Error):
+        net.scatter(1, 10)
+    net.scatter(1, 0)
+    net.hosts[0].do("gather", ["t"], [10])
+    net.scatter(0, 10)
+    assert "z" in ids(net, 0)
+    assert net.hosts[0].do("resolve_quarantined", {"t": None}, None, keep=None).kept == {"t": 1}
+    assert [net.run(one, "SELECT sqlstate FROM exdb_quarantine") for one in net.voters] == [[(state,)]] * 2
+    net.hosts[0].do("resolve_quarantined", {"t": None}, None, keep="discard")
+    net.scatter(0, 10)
+    assert net.run(0, "TABLE t") == net.run(10, "TABLE t")
+    assert not net.run(10, "SELECT node FROM exdb_quarantine")
+
+
+def test_voters_exchange_a_table_atomically_that_no_site_has_changed(chain):
+    net = chain(voters=(0, 10))
+    net.run(10, "INSERT INTO t VALUES ('a', 'site1', 7)")
+    with pytest.raises(Error, match="was changed both"):
+        net.gather(0, 10)
+
+
+def test_a_subquery_of_a_policy_runs_without_the_commit_lock(chain, monkeypatch):
+    net = chain(*LINES)
+    net.run(0, "INSERT INTO line VALUES (1, 'a'), (2, 'a')")
+    net.gather(1, 0)
+    allows, locked, meanwhile = Right.allows, [], []
+
+    def watched(right, view, rows):
+        locked.extend([net.hosts[0].engine.commit_lock.locked()] * len(rows))
+        if meanwhile:
+            net.run(0, meanwhile.pop())
+        return allows(right, view, rows)
+
+    monkeypatch.setattr(Right, "allows", watched)
+    net.run(1, "UPDATE line SET t = 'b'", "DELETE FROM line WHERE id = 2")
+    net.scatter(1, 0)
+    assert locked == [False] * 3
+    net.run(1, "DELETE FROM line")
+    meanwhile.append("UPDATE line SET t = 'secret'")
+    with pytest.raises(ProgrammingError, match="target row violates"):
+        net.scatter(1, 0, keep="source")
+
+
+def test_a_delete_and_its_cascades_can_travel_separately(chain):
+    net = chain(QUARANTINE, LINES[0].replace("ENCES t", "ENCES t ON DELETE CASCADE"), *LINES[1:])
+    net.run(0, "INSERT INTO line VALUES (1, 'a')")
+    net.gather(1, 0)
+    net.run(1, "DELETE FROM t")
+    for table in ("t", "line", "t"):
+        net.hosts[1].do("scatter", [table], [0])
+    assert ids(net, 0) == ["secret"]

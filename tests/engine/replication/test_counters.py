@@ -247,3 +247,23 @@ def test_durable_nodes_with_large_commits_migrations_and_overflow(tmp_path, monk
         )
         rows = run(site, "TABLE t LIMIT 0; SCATTER t TO 0; GATHER t FROM 0; TABLE t ORDER BY id LIMIT 2")
         assert rows == [(1, Decimal("20005.0")), (2, Decimal("40005.0"))]
+
+
+@pytest.mark.parametrize("sites", [(), (1,)])
+@pytest.mark.parametrize("targets", [(0,), (10,), (0, 10)])
+@pytest.mark.parametrize("lags", [False, True])
+def test_a_new_row_of_a_site_replaces_only_what_the_site_has_seen(sites, targets, lags):
+    voters = sorted({0, 1, 10}.difference(sites))
+    statements = TABLE.format("int", ""), "GRANT ALL ON t TO sites"
+    with closing(ConfinedNetwork(*statements, voters=voters, sites=sites)) as net:
+        net.run(0, "INSERT INTO t VALUES (1, 'a', 10)")
+        net.scatter(0, 10)
+        net.run(0, SELL)
+        net.scatter(0, *((1,) if lags else (1, 10)))
+        net.run(0, SELL)
+        net.run(1, "DELETE FROM t", "INSERT INTO t VALUES (1, 'a', 50)")
+        for _ in range(2):
+            net.scatter(1, *targets)
+            net.gather(0, 10)
+            net.scatter(0, 1, 10)
+        assert [net.run(node, "SELECT n FROM t") for node in (0, 1, 10)] == [[(49,)]] * 3
