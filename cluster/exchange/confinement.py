@@ -4,20 +4,26 @@
 2. An operation with a site ends unless its frames keep a least rate. Reports of progress do not extend it.
 3. A prepared shipment reserves rows on the hub until the site asks for its verdict. Each site has a budget for that time.
 4. Errors and vectors reach a site without the values of other rows.
+5. Each frame of a site has a bounded size when decoded. site_buffers.py bounds their sum.
 """
 
+from collections import defaultdict
 from collections.abc import Generator, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
+from weakref import WeakSet
 
 from exdbsql.cluster.exchange import frames
 from exdbsql.cluster.exchange.host import ExchangeHost
 from exdbsql.cluster.exchange.peer_vectors import SURVEY
+from exdbsql.cluster.exchange.site_buffers import SiteBuffer
 from exdbsql.cluster.state_machine import ExchangeStore, Vector
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.distribution.shipment import TableShipment
 from exdbsql.schema.errors import ClusterError, ConflictError, Error, OperationalError, ProtocolError
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, PROGRAM_LIMIT_EXCEEDED
+from exdbsql.schema.types.codec import pack
+from exdbsql.schema.types.decoded_size import is_larger
 
 REQUESTS: Final = frozenset(
     {frames.ASK_VECTORS, frames.CONFIRM, frames.WANT, frames.SHIPMENT, frames.SHIPPED, frames.CANCEL, frames.KEYS}
@@ -30,6 +36,10 @@ MAX_OPERATIONS: Final = 16
 MAX_PIECE_BYTES: Final = 2 << 20
 MAX_PIECE_ROWS: Final = 2000
 """The rows in one frame of a site. A voter decodes and checks them in one step."""
+
+MAX_VECTOR_BYTES: Final = 2 << 20
+ORIGIN_BYTES: Final = 2048
+"""The rest of a frame. It may grow with the origins that the voter knows, each of which can occur under many filters."""
 
 FIRST_TICKS: Final = 600
 BYTES_PER_TICK: Final = 100
@@ -49,7 +59,8 @@ class Confinement:
         self._ticks = 0
         self._deadlines: dict[tuple[int, str], int] = {}
         self._spent: dict[int, int] = {}
-        self._listings: dict[tuple[int, str, str], tuple[frames.ShipmentReader, bool]] = {}  # with whether it is whole
+        self._listings: dict[tuple[int, str, str], tuple[SiteBuffer, bool | Error]] = {}  # with whether it is whole
+        self._buffers: defaultdict[int, WeakSet[SiteBuffer]] = defaultdict(WeakSet)
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._host, name)
@@ -59,6 +70,24 @@ class Confinement:
         if name.startswith(SURVEY):
             return step in (frames.ASK_VECTORS, frames.VECTORS)
         return step in REQUESTS if name.startswith(f"{site}-") else takes_part and step in REPLIES
+
+    def check_size(self, frame: Frame) -> None:
+        """Raise ProtocolError if a frame breaks rule 5."""
+        if _is_oversized(frame):
+            raise ProtocolError("a confined site sent too many rows in one frame")
+        if (excess := len(pack(frame[:5] + frame[6:] if _has_rows(frame) else frame)) - MAX_VECTOR_BYTES) > 0:
+            vectors = self._store.vectors(list(self._store.distributed_tables())).values()
+            if excess > ORIGIN_BYTES * sum(map(len, vectors)):
+                raise ProtocolError("a confined site sent version vectors that are too large")
+
+    def reader(self, source: int) -> frames.ShipmentReader:
+        """Return an empty reader for the shipment of a node."""
+        return (
+            self._buffer(source) if self._store.is_confined(source) else frames.ShipmentReader(self._store.map_on_disk)
+        )
+
+    def _buffer(self, site: int) -> SiteBuffer:
+        return SiteBuffer(self._store.map_on_disk, self._buffers[site])
 
     def note(self, site: int, frame: Frame) -> None:
         """Count a frame to or from a site for rule 2."""
@@ -95,7 +124,7 @@ class Confinement:
             self.note(node_id, frame)
             if frame[1] in (frames.VECTORS, frames.WANT):
                 frame = [*frame[:3], [[table, _without_filters(vector)] for table, vector in frame[3]], *frame[4:]]
-        elif self._store.is_confined(self._node_id) and is_oversized(frame):
+        elif self._store.is_confined(self._node_id) and _is_oversized(frame):
             return all(self.send_bulk(node_id, half) for half in _halves(frame))
         return self._host.send_bulk(node_id, frame)
 
@@ -109,10 +138,12 @@ class Confinement:
 
         def keys_of(table: str) -> Iterable[TableShipment] | None:
             if (key := (node_id, name, table)) not in self._listings:
-                self._listings[key] = frames.ShipmentReader(self._store.map_on_disk), False
+                self._listings[key] = self._buffer(node_id), False
                 self.send_bulk(node_id, frames.frame(frames.ASK_KEYS, name, table))
             reader, is_whole = self._listings[key]
-            return reader.shipments() if is_whole else None
+            if isinstance(is_whole, Error):
+                raise is_whole
+            return reader if is_whole else None
 
         try:
             for piece in self._store.deliver(node_id, wanted, filters, keys_of):
@@ -121,7 +152,8 @@ class Confinement:
                 yield piece
         finally:
             for table in wanted:
-                self._listings.pop((node_id, name, table), None)
+                if listing := self._listings.pop((node_id, name, table), None):
+                    listing[0].clear()
 
     def take_keys(self, site: int, name: str, fields: Sequence[Any]) -> None:
         """Handle a KEYS frame. Raises ProtocolError if it is malformed."""
@@ -129,8 +161,13 @@ class Confinement:
             raise ProtocolError("a list of keys is malformed")
         reader, is_whole = self._listings.get(key := (site, name, frames.text(fields[0])), (None, True))
         if reader is not None and not is_whole:
-            reader.take(fields)
-            self._listings[key] = reader, not fields[3]
+            try:
+                reader.take(fields)
+                self._listings[key] = reader, not fields[3]
+            except ProtocolError:
+                raise
+            except Error as error:  # The buffers or the disk are full.
+                self._listings[key] = reader, error
 
 
 def without_values(error: Error) -> Error:
@@ -146,11 +183,11 @@ def _has_rows(frame: Frame) -> bool:
     return frame[1] in (frames.SHIPMENT, frames.KEYS) and len(frame) > 5 and type(frame[5]) is bytes
 
 
-def is_oversized(frame: Frame) -> bool:
+def _is_oversized(frame: Frame) -> bool:
     """Whether a frame has more rows than a site may send at once."""
     if not _has_rows(frame):
         return False
-    return len(frame[5]) > MAX_PIECE_BYTES or (
+    return is_larger(frame[5], MAX_PIECE_BYTES) or (
         len(frame[5]) > MAX_PIECE_ROWS and frames.count_changes(frame[5]) > MAX_PIECE_ROWS
     )
 

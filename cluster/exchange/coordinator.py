@@ -36,7 +36,7 @@ from functools import partial
 from hashlib import blake2b
 
 from exdbsql.cluster.exchange import frames, tasks
-from exdbsql.cluster.exchange.confinement import Confinement, is_oversized
+from exdbsql.cluster.exchange.confinement import Confinement
 from exdbsql.cluster.exchange.evict import Evict, check_receivers
 from exdbsql.cluster.exchange.gather import Gather, GatherQuarantined
 from exdbsql.cluster.exchange.host import ExchangeHost
@@ -223,8 +223,7 @@ class ExchangeCoordinator:
         if self._store.is_confined(sender):
             if not self._host.admits(sender, step, name, name in self._own and sender in self._own[name].nodes):
                 return
-            if is_oversized(frame):
-                raise ProtocolError("a confined site sent too many rows in one frame")
+            self._host.check_size(frame)
             self._host.note(sender, frame)
         if step in frames.TO_ORIGIN:
             if step == frames.VECTORS and fields:

@@ -32,7 +32,7 @@ A filtered SHIPMENT has the pair [form, row filter] in place of the form.
 import io
 import struct
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Any, Final
 
@@ -306,21 +306,23 @@ class ShipmentReader:
         if not (len(fields) == 5 or by_column) or type(fields[2]) is not bytes:
             raise ProtocolError("a shipment is malformed")
         table, vector = text(fields[0]), vector_from_wire(fields[1])
-        form = self._forms[table] = _with_filter(fields[4]) if type(fields[4]) is list else (text(fields[4]), None)
-        packed, pieces = fields[2], self._pieces.setdefault(table, deque())
-        spool, number = self._spools.get(table) or (self._map_on_disk(table, self.cost) if pieces else None, 0)
-        if spool is None or not by_column:
-            pieces.append(_changes(packed, by_column, form[1]))
-            count = len(pieces[-1])
-        else:
-            count = count_changes(packed)
-            spool.update([(number, packed)])
-            self._spools[table] = spool, number + 1
+        self._forms[table] = _with_filter(fields[4]) if type(fields[4]) is list else (text(fields[4]), None)
+        count = self._add(table, fields[2], by_column)
         self.count += count
-        self.cost += count + len(packed) // BYTES_PER_ROW
+        self.cost += count + len(fields[2]) // BYTES_PER_ROW
         self.vectors[table] = vector
 
-    def shipments(self) -> Iterator[TableShipment]:
+    def _add(self, table: str, packed: bytes, by_column: bool) -> int:
+        pieces = self._pieces.setdefault(table, deque())
+        spool, number = self._spools.get(table) or (self._map_on_disk(table, self.cost) if pieces else None, 0)
+        if spool is None or not by_column:
+            pieces.append(changes_from_wire(packed, by_column, self._forms[table][1]))
+            return len(pieces[-1])
+        spool.update([(number, packed)])
+        self._spools[table] = spool, number + 1
+        return count_changes(packed)
+
+    def shipments(self) -> Iterable[TableShipment]:
         """Yield and release the pieces, table by table."""
         for table, pieces in self._pieces.items():
             form, row_filter = self._forms[table]
@@ -337,7 +339,9 @@ class ShipmentReader:
     def _spooled(self, table: str) -> Iterator[ChangeColumns]:
         if table in self._spools:
             spool, count = self._spools[table]
-            yield from (_changes(spool.get(number, None), True, self._forms[table][1]) for number in range(count))
+            yield from (
+                changes_from_wire(spool.get(number, None), True, self._forms[table][1]) for number in range(count)
+            )
 
     def discard(self) -> Steps[None]:
         """Free the remaining pieces. Doing so in one call would hold the GIL for long."""
@@ -361,7 +365,8 @@ def count_changes(packed: bytes) -> int:
         raise ProtocolError("a shipment is malformed") from problem
 
 
-def _changes(packed: bytes, by_column: bool, row_filter: str | None) -> ChangeColumns:
+def changes_from_wire(packed: bytes, by_column: bool, row_filter: str | None) -> ChangeColumns:
+    """Decode the packed changes of a frame. Raises ProtocolError."""
     parts = unpack_rows(packed)
     if not by_column:
         parts = [] if parts else [()] * 4

@@ -6,6 +6,7 @@ from typing import Any
 
 from exdbsql.cluster.exchange import frames
 from exdbsql.cluster.exchange.operations import Operation, prepare_complete
+from exdbsql.cluster.exchange.site_buffers import SiteBuffer
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import Condition, Phase, Progress, ScratchMap, TableShipment
@@ -33,7 +34,7 @@ class Gather(Operation):
         for source, reader in self._shipped:
             for table, theirs in reader.vectors.items() if self._ships_all(source) else ():
                 covered[table] |= theirs.passed_on(self._filters.get(table))
-        self._reader, self._announced = frames.ShipmentReader(self._store.map_on_disk), 0
+        self._reader, self._announced = self._host.reader(self._left[0]), 0
         self._send(self._left[0], frames.WANT, frames.vectors_to_wire(covered), *frames.filters_to_wire(self._filters))
 
     def _ships_all(self, source: int) -> bool:
@@ -73,10 +74,18 @@ class Gather(Operation):
     def _prepare(self) -> Steps[None]:
         """Prepare the rows of all sources as one operation, so that they become visible together."""
         later = yield from self._later_changes()
-        shipped = [(source, self._pieces(place, later)) for place, (source, _) in enumerate(self._shipped)]
+        shipped = [
+            (source, reader if isinstance(reader, SiteBuffer) else self._pieces(place, later))
+            for place, (source, reader) in enumerate(self._shipped)
+        ]
         self._prepared = True
         taken = yield from prepare_complete(self._store, self.name, self._vectors, shipped, self._keep)
-        for (source, _), counts in zip(shipped, taken, strict=True):
+        for (source, reader), counts in zip(self._shipped, taken, strict=True):
+            if isinstance(reader, SiteBuffer):
+                self._report.travelled.update(
+                    {(table, source, self.node_id): n for table, n in reader.counts.items() if n}
+                )
+                reader.clear()
             self._report.taken.update({(table, source, self.node_id): n for table, n in counts.items() if n})
         self._report.replaced.update({(table, self.node_id): n for table, n in self._store.replaced(self.name).items()})
         for table, count in self._store.quarantined(self.name).items():

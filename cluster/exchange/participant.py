@@ -312,7 +312,7 @@ class Participant:
             if frames.text(fields[0]) not in self._told[sender, name]:
                 raise ProtocolError("a node shipped a table that it had not announced")
             try:
-                self._incoming.setdefault((sender, name), frames.ShipmentReader(self._store.map_on_disk)).take(fields)
+                self._incoming.setdefault((sender, name), self._host.reader(sender)).take(fields)
             except ProtocolError:
                 raise
             except Error as error:  # the spool cannot be written

@@ -7,7 +7,7 @@ outcome (R11, atomic exchange). All three run in steps, and release the commit l
 `Exchange` implements the cluster's ``ExchangeStore`` structurally, without importing it.
 """
 
-from collections.abc import Callable, Collection, Generator, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, nullcontext, suppress
 from functools import partial
 from itertools import groupby
@@ -270,7 +270,10 @@ class Exchange:
     ) -> Steps[list[dict[str, int]]]:
         pending = self._begin(operation, shipped, rejections)
         if rejections.sources:
-            shipped = [(source, quarantine.Recording(pieces, pending)) for source, pieces in shipped]
+            shipped = [
+                (source, quarantine.Recording(pieces, pending) if isinstance(pieces, Iterator) else pieces)
+                for source, pieces in shipped
+            ]
         try:
             while True:
                 taken = yield from self._validate(pending, shipped, keep)

@@ -49,7 +49,7 @@ from exdbsql.engine.replication.counter_merge import CounterMerge, by_author, de
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
 from exdbsql.engine.replication.merge_target import MergeTarget
 from exdbsql.engine.replication.missed_changes import doubtful_dots, evicted_unheard
-from exdbsql.engine.replication.pieces import cost_of, pieces
+from exdbsql.engine.replication.pieces import cost_of, piece_rows, pieces
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.engine.replication.quarantine import Withholding
 from exdbsql.engine.replication.resolution import KEEP_SOURCE, Resolution, Resolver, Version, are_separate_writes
@@ -167,6 +167,8 @@ class RowMerge:
                 if self._filter is not None:
                     some = self._apply_filter(some, self._filter)
                 yield max(count, self._merge(columns_of(some)) if some else 0)
+            if submission and sent.more:  # Even a piece without new rows can take long to decode.
+                yield piece_rows()
             yield from self._spill_if_large()
         yield from self._target.add_dots()
         if self._present is not None:

@@ -5,6 +5,7 @@ import pytest
 from exdbsim.chain import Chain
 from exdbsim.checks import Violation
 from exdbsim.runs import counts_of
+from exdbsql.engine.replication.rejections import Rejections
 from exdbsql.engine.replication.sites.deliveries import Delivery
 from exdbsql.engine.replication.sites.rights import Right
 from exdbsql.engine.replication.sites.submissions import Submission
@@ -30,6 +31,7 @@ def test_confined_sites_converge(seeds):
         (Submission, "permitted", lambda self, changes, target: (changes, ())),
         (Delivery, "_withdraws", lambda self, dot, mine: False),
         (Delivery, "_withdraws", lambda self, dot, mine: True),
+        (Rejections, "note_shared", lambda *arguments: None),
         (Right, "allows", lambda self, view, rows: [True] * len(rows)),
     ],
 )

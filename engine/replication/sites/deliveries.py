@@ -97,7 +97,7 @@ class Delivery:
         return [row is not None and next(allowed) and matches(row) for row in rows]
 
     def _withdrawn(self, view: Transaction, piece: TableShipment, present: ScratchMap) -> Iterator[list[Change]]:
-        """Apply rule 3, and enter the dots of the other keys in `present`."""
+        """Apply rule 3, and enter the dots of the keys that this node has too in `present`."""
         if piece.form != self._empty.form:
             raise shipments.altered_table(self._store.name, self._site_id)
         listed, store = columns_of(piece.changes), self._store
@@ -113,8 +113,9 @@ class Delivery:
                     gone.append(self._delete(key, mine))
                 elif (row is None or is_shown is False) and self._withdraws(dot, mine):
                     gone.append((key, EXCLUDED, dot[0], dot[1]))
-            present.update(zip(keys, (dot[:2] for dot in dots), strict=True))
-            present.update((change[0], ()) for change in gone)
+            removed = {change[0] for change in gone}
+            found = zip(keys, dots, rows, newest, strict=True)
+            present.update((key, () if key in removed else dot[:2]) for key, dot, row, mine in found if row or mine)
             yield gone
 
     def _withdraws(self, dot: Dot, mine: Dot | None) -> bool:

@@ -43,7 +43,23 @@ def checked_keys(store: StoredTable, keys: Sequence[Key], rows: Sequence[Row | N
     raise ProtocolError(f"received a row that does not fit the columns of table {store.name}")
 
 
+def _needs_parsing(kind: SqlType, values: Sequence[Any]) -> bool:
+    """Whether a text or tuple stands for a value that can have numbers. Converting it could take any time."""
+    if not (kind.is_array or kind.attributes or kind.subtype or kind.name in ("numeric", "jsonb")):
+        return False
+    if not {str, bytes, tuple}.isdisjoint(map(type, values)):
+        return True
+    if kind.element is not None:
+        return _needs_parsing(kind.element, [part for one in values if one is not None for part in one.elements])
+    fields = enumerate(kind.attributes or ())
+    return any(
+        _needs_parsing(field, [one.values[at] for one in values if one is not None]) for at, (_, field) in fields
+    )
+
+
 def _are_stored(kind: SqlType, values: Sequence[Any]) -> bool:
+    if _needs_parsing(kind, values):
+        return False
     converted = tuple(map(kind.coerce, values))
     is_nested = kind.is_json or not (kind.exact or kind.is_numeric or kind.is_temporal)
     if is_nested:  # The conversion does not look into all of its parts.

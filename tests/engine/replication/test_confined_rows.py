@@ -2,11 +2,12 @@
 
 from dataclasses import replace
 
+import msgpack
 import pytest
 import typed_samples
 from confined_network import ConfinedNetwork
 
-from exdbsql.cluster.exchange import confinement, frames
+from exdbsql.cluster.exchange import confinement, frames, site_buffers
 from exdbsql.engine.replication.sites.rights import Right
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import TableShipment
@@ -19,6 +20,7 @@ from exdbsql.schema.errors import (
     ProgrammingError,
     ProtocolError,
 )
+from exdbsql.schema.types import codec
 
 OWN = "shop = current_user"
 LINES = (
@@ -693,3 +695,92 @@ def test_a_delete_and_its_cascades_can_travel_separately(chain):
     for table in ("t", "line", "t"):
         net.hosts[1].do("scatter", [table], [0])
     assert ids(net, 0) == ["secret"]
+
+
+@pytest.mark.parametrize("limit", ["MAX_BYTES", "MAX_MEMORY_BYTES"])
+def test_the_buffers_of_a_site_have_a_common_limit(chain, monkeypatch, limit):
+    monkeypatch.setattr(site_buffers, limit, 5000)
+    net = chain()
+    net.run(1, "INSERT INTO t VALUES (repeat('x', 1000), 'site1')")
+    net.run(2, "INSERT INTO t VALUES (repeat('y', 1000), 'site2')")
+    hub, piece = net.hosts[0].coordinator, TableShipment("t", {}, [("z" * 3000, None, 1, 1)], more=True)
+    hub.received(1, frames.frame(frames.ASK_VECTORS, "1-a", ["t"]))
+    hub.received(1, frames.shipment_frame("1-a", piece)[0])
+    exchanges = [(kind, nodes) for kind in (net.gather, net.scatter) for nodes in ((0, 1), (1, 0))]
+    for exchange, nodes in exchanges:
+        with pytest.raises(Error, match="of rows and keys at once"):
+            exchange(*nodes)
+    assert net.scatter(2, 0).taken
+    hub.received(1, frames.frame(frames.CANCEL, "1-a"))
+    for exchange, nodes in exchanges * 2:
+        net.run(1, "UPDATE t SET n = 7")
+        exchange(*nodes)
+    assert net.run(0, "SELECT n FROM t WHERE shop = 'site1'") == [(7,)] * 3
+
+
+@pytest.mark.rocksdb
+def test_a_large_shipment_waits_on_disk(chain, monkeypatch, tmp_path):
+    monkeypatch.setattr(site_buffers, "MAX_MEMORY_BYTES", 40_000)
+    net = chain(QUARANTINE, folder=tmp_path, sites=(1,))
+    net.hosts[0].engine.placement.spill_bytes = 500_000
+    net.run(1, "INSERT INTO t SELECT i, 'site' || 1 + i / 3000 FROM generate_series(1, 3000) i")
+    report = net.gather(0, 1)
+    assert [sum(one.values()) for one in (report.travelled, report.taken, report.quarantined)] == [3000, 2999, 1]
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        [[]] * 200_000,
+        msgpack.ExtType(codec.ARRAY, codec.pack([0] * 200_000)),
+        [msgpack.ExtType(codec.DECIMAL, b"1e131000")] * 20,
+        [msgpack.ExtType(codec.JSONB, b'["\\"", 1e131000]')] * 20,
+        [
+            msgpack.ExtType(
+                codec.TYPED_VALUE,
+                b"nummultirange\0" + bytes.fromhex("00000001 0000000f 12 0000000a 00017fff000000000001"),
+            )
+        ]
+        * 20,
+    ],
+)
+def test_a_voter_does_not_decode_few_bytes_into_large_values(chain, value):
+    frame, _ = frames.shipment_frame("1-1", TableShipment("t", {}, [("c", ("c", value), 1, 1)]))
+    with pytest.raises(ProtocolError, match="too many rows"):
+        chain().hosts[0].coordinator.received(1, frame)
+
+
+def test_a_voter_refuses_a_vector_far_larger_than_its_own(chain):
+    known = frames.vectors_to_wire({"t": dict.fromkeys(range(140_000), 1)})
+    with pytest.raises(ProtocolError, match="vectors that are too large"):
+        chain().hosts[0].coordinator.received(1, frames.frame(frames.WANT, "1-1", known))
+
+
+def test_nested_values_pass_unless_they_are_text(chain):
+    net = chain(
+        "CREATE TYPE span AS RANGE (subtype = numeric)",
+        "CREATE TYPE pair AS (name text, amounts numeric[])",
+        "CREATE DISTRIBUTED TABLE u (a numeric[], p pair[], j jsonb, s span_multirange, d daterange)",
+        "GRANT ALL ON u TO sites",
+    )
+    insert = """INSERT INTO u VALUES ('{{1e-30}, {NULL}}', ARRAY[('1e9', '{NaN}')::pair, NULL], '"1e99999999"',
+        '{(,1.5], [7,Infinity]}', 'empty')"""
+    net.run(1, insert)
+    net.scatter(1, 0)
+    assert net.run(0, "SELECT u::text FROM u") == net.run(1, "SELECT u::text FROM u")
+    net.run(1, insert)
+    forge(
+        net,
+        1,
+        lambda piece: replace(piece, changes=[(key, ("{1}", *row[1:]), *dot) for key, row, *dot in piece.changes]),
+    )
+    with pytest.raises(Error, match="does not fit"):
+        net.scatter(1, 0)
+
+
+def test_a_voter_does_not_decode_the_same_totals_for_each_row(chain):
+    net = chain()
+    net.run(1, "INSERT INTO t VALUES ('c', 'site1'), ('d', 'site1')")
+    forge(net, 1, lambda piece: replace(piece, changes=[(*one, bytes(1000)) for one in piece.changes]))
+    with pytest.raises(Error, match="share their counter totals"):
+        net.scatter(1, 0)

@@ -267,3 +267,22 @@ def test_a_new_row_of_a_site_replaces_only_what_the_site_has_seen(sites, targets
             net.gather(0, 10)
             net.scatter(0, 1, 10)
         assert [net.run(node, "SELECT n FROM t") for node in (0, 1, 10)] == [[(49,)]] * 3
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "MERGE INTO t USING (VALUES (1), (2)) v (k) ON id = k WHEN MATCHED THEN UPDATE SET n = n * 3"
+        " WHEN NOT MATCHED THEN INSERT VALUES (k, 'b', 4)",
+        f"BEGIN; {SELL}; SAVEPOINT s; {AGAIN}; ROLLBACK TO s; {SELL}; COMMIT",
+        f"BEGIN; {AGAIN}; {SELL}; COMMIT",
+        "UPDATE t SET id = 2; UPDATE t SET id = 1, n = n + 7",
+        "TRUNCATE t; INSERT INTO t SELECT i, 'a', i FROM generate_series(1, 100) i",
+    ],
+)
+def test_a_concurrent_sale_adds_to_the_result_of_any_statement(start, script):
+    hub, site, _ = start()
+    expected = run(site, f"{script}; SELECT id, n - (id = 1)::int FROM t ORDER BY 1")
+    run(hub, SELL)
+    send(site, hub)
+    assert run(hub, "SELECT id, n FROM t ORDER BY 1") == expected

@@ -5,7 +5,7 @@ import pytest
 import exdbsql
 from exdbsql.cluster.transport.discover import _connected, ask_who_is_there
 from exdbsql.daemon.certificates import new_key, public_key_of
-from waiting import DEADLINE_S
+from waiting import DEADLINE_S, eventually
 
 from ..confined_chain import SECRET, confined_chain
 from ..real_nodes import nodes

@@ -3,6 +3,7 @@
 1. No site stores a row of another shop, and no voter takes a forged row of an honest shop.
 2. A written version stays until its holder replaces it, or a conflict log or a quarantine shows it.
 3. In the end, the voters agree, each honest site has its part, counters add up, and nothing travels.
+4. No conflict stops the voters' exchanges of a table that a site has changed.
 """
 
 from contextlib import closing, suppress
@@ -16,6 +17,7 @@ from confined_network import ConfinedNetwork
 
 from exdbsim.scenario import Scenario
 from exdbsql.cluster.exchange import tasks
+from exdbsql.engine.mvcc.dots.version_vectors import node_of
 from exdbsql.engine.replication import pieces
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.errors import ConflictError
@@ -124,6 +126,10 @@ class Chain(Scenario):
         for voter, other in (VOTERS, VOTERS[::-1]):
             net.hosts[voter].do("gather", ["stock"], [other])
         self.require(net.run(0, "TABLE stock") == net.run(10, "TABLE stock"), "the counters of the voters differ")
+        results = net.hosts[0].begin("gather", ["t"], [10])
+        net.settle()
+        is_shared = any(node_of(origin) in net.sites for origin in self.dots(10).vector)
+        self.require(not (is_shared and isinstance(results[0], Exception)), f"the voters are held up: {results}")
         for _ in range(8):
             reports = [net.scatter(site, 0, keep=self.keep) for site in net.sites]
             reports.append(net.gather(0, 10, keep=self.keep))
