@@ -60,6 +60,9 @@ from exdbsql.schema.errors import (
 SWEEP_EVERY = 100
 """The number of calls of `settle_orphans` between two sweeps."""
 
+SWEPT_NODES = 25
+"""The interval grows with each so many connected nodes, because a sweep compares the vectors of all pairs."""
+
 
 class ExchangeCoordinator:
     """Runs one node's side of all exchanges, as origin and as participant."""
@@ -73,7 +76,7 @@ class ExchangeCoordinator:
         self.tasks = tasks.Tasks(host.run_tasks)
         self._count = 0
         self._own: dict[str, Operation] = {}
-        self._turns = 0
+        self._turns = self._next_sweep = 0
         self._orphans: set[str] = set()  # prepared here, origin lost, no verdict proposed yet; and what is in doubt
         self._in_doubt: set[str] = set()  # own ones, of which nobody knows whether the proposed commit is in the log
         self._participant = Participant(store, self._host, self.tasks, self.peers, self._own, self._orphans)
@@ -254,7 +257,8 @@ class ExchangeCoordinator:
         """
         self._turns += 1
         self._store.free_garbage()
-        if self._turns % SWEEP_EVERY == 0:
+        if self._turns % SWEEP_EVERY == 0 and self._turns >= self._next_sweep:
+            self._next_sweep = self._turns + len(self._host.connected()) // SWEPT_NODES * SWEEP_EVERY
             self.sweep()
         self._participant.tick()
         for site, name in self._host.tick():

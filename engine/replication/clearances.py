@@ -28,7 +28,7 @@ from typing import Final
 
 from exdbsql.engine.mvcc.dots.version_vectors import node_of
 from exdbsql.schema.distribution.dot_set import DotSet
-from exdbsql.schema.distribution.knowledge import Knowledge, merged
+from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import Inventory
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.steps import Steps
@@ -102,6 +102,7 @@ class Clearances:
     def __init__(self) -> None:
         self._members: dict[int, _Member] = {}
         self._defers_all = False
+        self._own = DotSet()  # the dots that the last answers concern
         self._own_filter_grace = _Grace()
 
     def learn(
@@ -115,7 +116,7 @@ class Clearances:
     ) -> Steps[None]:
         """Apply the rules to the answers of all other members. They concern only the dots that `asked_at` covers."""
         self._members = {node: self._members.get(node) or _Member() for node in answers}
-        self._defers_all = deletes_win
+        self._defers_all, self._own = deletes_win, DotSet.up_to(asked_at)
         for node, inventory in answers.items():
             if inventory is not None:
                 member, theirs = self._members[node], inventory.knowledge
@@ -131,7 +132,7 @@ class Clearances:
                 yield len(asked_at)
 
     def _judge(self, member: _Member, inventory: Inventory, asked_at: Mapping[int, int], *, has_grace: bool) -> None:
-        own, knowledge = DotSet.up_to(asked_at), inventory.knowledge
+        own, knowledge = self._own, inventory.knowledge
         member.received = _received(knowledge) & own
         member.unrelated = self._unrelated_to(member, asked_at) & own
         expiring = own if has_grace else DotSet()
@@ -150,7 +151,9 @@ class Clearances:
         others = (other for other in self._members.values() if member.is_confined or not other.is_confined)
         for bound in (asked_at, *(other.knowledge.bound for other in others)):
             if bound.keys().isdisjoint(member.knowledge.bound.keys()):
-                found = merged(found, bound)
+                for origin, counter in bound.items():  # `merged` would copy the result for each member.
+                    if counter > found.get(origin, 0):
+                        found[origin] = counter
         return DotSet.up_to(found)
 
     def cleared_by(self, node: int, epoch: bytes) -> DotSet:

@@ -20,7 +20,7 @@ VALUE_BYTES: Final = 16
 
 _NESTED: Final = frozenset({codec.ARRAY, codec.RECORD, codec.COMPOSITE, codec.ENUM_VALUE})
 _MAX_DEPTH: Final = 64
-_JSON_EXPONENT: Final = re.compile(rb'"(?:[^"\\]++|\\.)*+"?|[eE][+-]?0*([0-9]{1,9})', re.DOTALL)
+_JSON_EXPONENT: Final = re.compile(rb'"[^"]*"?|[eE][+-]?0*([0-9]{1,9})')
 
 
 def is_larger(data: bytes, limit: int) -> bool:
@@ -62,7 +62,8 @@ class _Meter:
         elif kind in _NESTED:
             self.read(data)
         elif kind == codec.JSONB:
-            self.add(sum(map(int, filter(None, _JSON_EXPONENT.findall(data)))))
+            unescaped = data.replace(b"\\\\", b"").replace(b'\\"', b"")
+            self.add(sum(map(int, filter(None, _JSON_EXPONENT.findall(unescaped)))))
         elif kind == codec.TYPED_VALUE:
             name, _, binary = data.partition(b"\0")
             self._binary(TYPES.by_short_name[name.decode()].name, binary)

@@ -7,7 +7,7 @@ import pytest
 import typed_samples
 from confined_network import ConfinedNetwork
 
-from exdbsql.cluster.exchange import confinement, frames, site_buffers
+from exdbsql.cluster.exchange import confinement, coordinator, frames, site_buffers
 from exdbsql.engine.replication.sites.rights import Right
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import TableShipment
@@ -784,3 +784,14 @@ def test_a_voter_does_not_decode_the_same_totals_for_each_row(chain):
     forge(net, 1, lambda piece: replace(piece, changes=[(*one, bytes(1000)) for one in piece.changes]))
     with pytest.raises(Error, match="share their counter totals"):
         net.scatter(1, 0)
+
+
+def test_a_hub_with_many_sites_sweeps_less_often(chain, monkeypatch):
+    monkeypatch.setattr(coordinator, "SWEPT_NODES", 1)
+    net, left = chain(), []
+    for key in ("a", "b", "secret"):
+        net.run(0, f"DELETE FROM t WHERE id = '{key}'")
+        net.tick(0, coordinator.SWEEP_EVERY)
+        net.settle()
+        left.append(net.hosts[0].engine.exchange.tombstones("t"))
+    assert left == [0, 1, 0]

@@ -272,8 +272,10 @@ def test_a_new_row_of_a_site_replaces_only_what_the_site_has_seen(sites, targets
 @pytest.mark.parametrize(
     "script",
     [
-        "MERGE INTO t USING (VALUES (1), (2)) v (k) ON id = k WHEN MATCHED THEN UPDATE SET n = n * 3"
-        " WHEN NOT MATCHED THEN INSERT VALUES (k, 'b', 4)",
+        (
+            "MERGE INTO t USING (VALUES (1), (2)) v (k) ON id = k WHEN MATCHED THEN UPDATE SET n = n * 3"
+            " WHEN NOT MATCHED THEN INSERT VALUES (k, 'b', 4)"
+        ),
         f"BEGIN; {SELL}; SAVEPOINT s; {AGAIN}; ROLLBACK TO s; {SELL}; COMMIT",
         f"BEGIN; {AGAIN}; {SELL}; COMMIT",
         "UPDATE t SET id = 2; UPDATE t SET id = 1, n = n + 7",
