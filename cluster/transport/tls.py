@@ -104,7 +104,8 @@ def context_of(parameters: SslParameters, *, server: bool) -> ssl.SSLContext:
                 if parameters.pkey_file_pem and os.path.exists(parameters.cert_file_pem)
                 else "cert_file_pem"
             )
-            raise _unusable(which, getattr(parameters, which), error) from None
+            partner = f" with the certificate {parameters.cert_file_pem!r}" if which == "pkey_file_pem" else ""
+            raise _unusable(which, getattr(parameters, which), error, partner) from None
     if parameters.ca_file or parameters.ca_path:
         try:
             context.load_verify_locations(parameters.ca_file or None, parameters.ca_path or None)
@@ -128,8 +129,8 @@ def _verification(parameters: SslParameters, server: bool) -> ssl.VerifyMode:
     return ssl.CERT_REQUIRED if mode & REQUIRE_CERTIFICATE or not server else ssl.CERT_OPTIONAL
 
 
-def _unusable(which: str, path: str, error: Exception) -> InvalidParameterError:
-    return wrong(f"ssl_params.{which}", f"{path!r} cannot be used: {error}")
+def _unusable(which: str, path: str, error: Exception, partner: str = "") -> InvalidParameterError:
+    return wrong(f"ssl_params.{which}", f"{path!r} cannot be used{partner}: {error}")
 
 
 def site_of_peer(tls: ssl.SSLObject | ssl.SSLSocket | None) -> tuple[int, str] | None:

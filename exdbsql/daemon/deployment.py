@@ -374,7 +374,7 @@ def open_deployment(folder: Path, *, is_confining: bool = False) -> tuple[Manife
 def read_text(path: Path) -> str:
     """Read a file of a deployment. Raises InterfaceError."""
     try:
-        return path.read_text(encoding="utf-8")
+        return path.read_text(encoding="utf-8-sig")
     except FileNotFoundError:
         hint = "Give the folder that `exdbsql init --hosts` or `--sites` wrote."
         raise invalid(f"{path} does not exist", hint) from None

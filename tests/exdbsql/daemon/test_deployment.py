@@ -103,3 +103,10 @@ def test_a_failed_command_changes_nothing(folder):
     assert "192.0.2.1/node.key" in run("certs", folder, code=1)
     assert "init --hosts" in run("certs", folder / "a.example", code=1)
     assert contents(folder) == before
+
+
+def test_the_files_may_have_a_byte_order_mark(folder):
+    for name in ("deployment.json", "cluster.secret", "ca.crt", "ca.key"):
+        (folder / name).write_text((folder / name).read_text(), encoding="utf-8-sig")
+    run("certs", folder, "--add", "d")
+    assert parameters(folder / "d").secret == parameters(folder / "a.example").secret
