@@ -31,7 +31,7 @@ def test_a_node_is_killed(kind, command, phase, role):
         ("dots-are-not-allocated", 2, "does not cover"),
         ("keys-are-not-reserved", 1, "the change is not there"),
         ("ships-the-newest-rows", 36, "which names"),
-        ("ddl-ignores-the-installation", 51, "KeyError"),
+        ("ddl-ignores-the-installation", 114, "KeyError"),
         ("tasks-are-not-cancelled", 10, "which had ended"),
         ("pieces-are-not-logged", 1, "the change is not there"),
         ("commit-is-not-logged", 1, "that were on its disk"),
