@@ -7,9 +7,7 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.binder.scalars import domain_casts
-from exdbsql.engine.query.codegen.function import compile_function
-from exdbsql.engine.query.codegen.module import Frame, Module
-from exdbsql.engine.query.codegen.rows import RowsCompiler
+from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.functions.conversions import apply_modifiers, can_assign, convert, shape_of
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr, null
 from exdbsql.engine.txn.routine_host import Columns
@@ -37,8 +35,8 @@ def input_at(position: int, kind: SqlType | None, nullable: bool = True) -> Colu
 
 def function_of(expr: Expr, dictionary: Dictionary) -> RowFunction:
     """Compile an expression to a function of the transaction and its inputs."""
-    module = Module(Definitions(dictionary, {}))
-    source = RowsCompiler(module).streams.expressions(Frame(module, module.root.lines, {INPUTS: "row"})).value(expr)
+    module, compiler = expression_compiler(Definitions(dictionary, {}), {INPUTS: "row"})
+    source = compiler.value(expr)
     module.numeric = False  # The routine has entered the decimal context.
     return compile_function(module, ["txn", "row"], source)
 

@@ -7,9 +7,7 @@ from typing import Any
 
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.binder.scalars import domain_casts
-from exdbsql.engine.query.codegen.function import compile_function
-from exdbsql.engine.query.codegen.module import Frame, Module
-from exdbsql.engine.query.codegen.rows import RowsCompiler
+from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.functions.conversions import apply_modifiers, can_assign, convert, record_call
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.semantics.partition_rows import as_parent_row
@@ -66,6 +64,5 @@ def _assigned(value: Expr, target: SqlType) -> Expr:
 
 def result_function(call: RoutineCall, columns: Columns | None, dictionary: Dictionary) -> Callable[[Any, Any], Any]:
     """`result_expression` as a function of the transaction and a row."""
-    module = Module(Definitions(dictionary, {}))
-    compiler = RowsCompiler(module).streams.expressions(Frame(module, module.root.lines, {1: "row"}))
+    module, compiler = expression_compiler(Definitions(dictionary, {}), {1: "row"})
     return compile_function(module, ["txn", "row"], compiler.value(result_expression(call, columns, dictionary)))

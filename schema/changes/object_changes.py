@@ -7,7 +7,6 @@ from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.composite_changes import without_columns_of
 from exdbsql.schema.changes.object_renames import rename_relation
 from exdbsql.schema.changes.range_changes import with_range_members
-from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.changes.type_rules import (
     check_composite,
     require_domain,
@@ -15,6 +14,7 @@ from exdbsql.schema.changes.type_rules import (
     require_no_such_type,
     type_names,
 )
+from exdbsql.schema.changes.uses import views_reading
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.model.ddl_statements import (

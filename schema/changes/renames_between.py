@@ -14,7 +14,7 @@ from exdbsql.schema.bound.binder import checked_definition, definition_binder, e
 from exdbsql.schema.bound.changes import Changes
 from exdbsql.schema.bound.refs import Ref, routine_ref
 from exdbsql.schema.changes.dependents import Place, place_of, reprinted
-from exdbsql.schema.changes.table_changes import views_reading
+from exdbsql.schema.changes.uses import views_reading
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import changed_entries, parts_of, value_of

@@ -4,8 +4,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
 from exdbsql.schema.changes.policy_entries import with_policy
 from exdbsql.schema.changes.routine_entries import current, with_routines, with_triggers
-from exdbsql.schema.changes.table_changes import views_reading
-from exdbsql.schema.changes.uses import Use, all_uses, dependency_lines, uses_of
+from exdbsql.schema.changes.uses import Use, all_uses, dependency_lines, uses_of, views_reading
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import ROUTINE_KINDS, ObjectKey
 from exdbsql.schema.model.ddl_actions import AlterAction, DropColumn, DropConstraint, SetDefault

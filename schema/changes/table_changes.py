@@ -104,17 +104,6 @@ def _references(dictionary: Dictionary, gone: set[str]) -> dict[str, list[str]]:
     return found
 
 
-def views_reading(dictionary: Dictionary, relations: set[str]) -> set[str]:
-    """The views that read one of the relations, directly or through other views."""
-    found: set[str] = set()
-    todo = list(relations)
-    while todo:
-        more = {view.name for view in dictionary.views_reading(todo.pop())} - found
-        found |= more
-        todo += more
-    return found
-
-
 def _require_unused(dictionary: Dictionary, gone: set[str], references: dict[str, list[str]]) -> None:
     lines = [f"constraint {key} on table {child} depends on it" for child, keys in references.items() for key in keys]
     if lines:

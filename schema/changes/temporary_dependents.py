@@ -15,7 +15,7 @@ from exdbsql.schema.changes.declarations import with_declarations
 from exdbsql.schema.changes.dependents import kept_texts
 from exdbsql.schema.changes.renames_between import followed_entry, renames_between
 from exdbsql.schema.changes.temporary_objects import merged_dictionary
-from exdbsql.schema.changes.uses import terms_for
+from exdbsql.schema.changes.uses import terms_for, views_reading
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.ddl_statements import DdlStatement, DropView
@@ -41,14 +41,13 @@ def _changed_names(before: Dictionary, after: Dictionary) -> set[str]:
 def affected_entries(own: Dictionary, before: Dictionary, after: Dictionary) -> set[Entry]:
     """The temporary definitions that may depend on a permanent object that differs between two dictionaries."""
     names = _changed_names(before, after)
-    names |= _dependent_views(before, names)
+    names |= views_reading(before, names, or_naming=True)
     terms = [
         term for name in names for kind in ("relation", "routine", "collation") for term in terms_for(Ref(kind, name))
     ]
     users = own.dependents(*terms, *(("extension", bare_name(name)) for name in names))
-    users |= {
-        ("views", name) for name in _dependent_views(own, (key for part, key in users if part in ("tables", "views")))
-    }
+    relations = [key for part, key in users if part in ("tables", "views")]
+    users |= {("views", name) for name in views_reading(own, relations, or_naming=True)}
     return {one for one in users if one[0] in TEXT_PARTS}
 
 
@@ -96,13 +95,3 @@ def without_views(own: Dictionary, names: Iterable[str]) -> Dictionary:
     """The temporary objects without some views and their dependents."""
     dropped = tuple(sorted(names))
     return own.with_ddl(DropView(dropped, cascade=True)) if dropped else own
-
-
-def _dependent_views(dictionary: Dictionary, relations: Iterable[str]) -> set[str]:
-    """The views that may name one of the relations, directly or through other views."""
-    found, todo = set[str](), list(relations)
-    for name in todo:
-        users = {key for part, key in dictionary.dependents(*terms_for(Ref("relation", name))) if part == "views"}
-        todo += users - found
-        found |= users
-    return found

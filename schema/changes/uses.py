@@ -97,6 +97,20 @@ def all_uses(dictionary: Dictionary, routines: Collection[Routine]) -> list[Use]
     return found
 
 
+def views_reading(dictionary: Dictionary, relations: Iterable[str], *, or_naming: bool = False) -> set[str]:
+    """The views that read one of the relations, directly or through other views.
+
+    With `or_naming`, a relation in a constant or as a type counts too.
+    """
+    found, todo = set[str](), list(relations)
+    for name in todo:
+        terms = terms_for(Ref("relation", name)) if or_naming else [("columns", name)]
+        users = {view for term in terms for view in dictionary.references.keys(term, "views")}
+        todo += users - found
+        found |= users
+    return found
+
+
 def dependency_lines(dictionary: Dictionary, uses: Mapping[str, Iterable[Use]]) -> list[str]:
     """The detail of error 2BP01, with the views that read a dependent view. The keys describe the dropped objects."""
     pairs, lines = [(use, what) for what, found in uses.items() for use in found], dict[str, str]()

@@ -148,13 +148,21 @@ def index_columns_sql(index: IndexDef) -> str:
     text = f"({', '.join(map(_index_column_sql, index.columns))})"
     if index.method != "btree":
         text = f"USING {quote_name(index.method)} {text}"
-    if index.include:
-        text += f" INCLUDE ({quote_names(index.include)})"
+    text += index_clauses_sql(index)
+    return text if index.where is None else f"{text} WHERE {index.where}"
+
+
+def index_clauses_sql(index: IndexDef) -> str:
+    """The clauses between the key and WHERE, each after a space."""
+    text = f" INCLUDE ({quote_names(index.include)})" if index.include else ""
     if index.nulls_not_distinct:
         text += " NULLS NOT DISTINCT"
-    if index.options:
-        text += f" WITH {options_sql(index.options)}"
-    return text if index.where is None else f"{text} WHERE {index.where}"
+    return f"{text} WITH {options_sql(index.options)}" if index.options else text
+
+
+def direction_sql(part: IndexColumn) -> str:
+    """The sort order of a key part after a space. The default has no text."""
+    return " DESC" * part.descending + (" NULLS LAST" if part.descending else " NULLS FIRST") * part.nulls_swapped
 
 
 def exclusion_sql(index: IndexDef, parts: Iterable[str] | None = None, where: str | None = None) -> str:
@@ -162,10 +170,7 @@ def exclusion_sql(index: IndexDef, parts: Iterable[str] | None = None, where: st
     assert index.exclusion is not None
     pairs = zip(parts or map(_index_column_sql, index.columns), index.exclusion.operators, strict=True)
     text = f"EXCLUDE USING {quote_name(index.method)} ({', '.join(f'{part} WITH {sign}' for part, sign in pairs)})"
-    if index.include:
-        text += f" INCLUDE ({quote_names(index.include)})"
-    if index.options:
-        text += f" WITH {options_sql(index.options)}"
+    text += index_clauses_sql(index)
     if index.where is not None:
         text += f" WHERE ({where or index.where})"
     return text + timing_sql(index.as_key())
@@ -263,10 +268,9 @@ def _index_column_sql(column: IndexColumn) -> str:
         part = quote_name(column.name)
     else:
         part = column.expression if called_function(column.expression) else f"({column.expression})"
-    nulls = "" if not column.nulls_swapped else " NULLS LAST" if column.descending else " NULLS FIRST"
     part += f" COLLATE {quote_name(column.collation)}" if column.collation else ""
     part += f" {column.class_sql}" if column.class_sql else ""
-    return part + (" DESC" if column.descending else "") + nulls
+    return part + direction_sql(column)
 
 
 def _identity_sql(column: Column, table: Table, sequence: Sequence | None) -> str:

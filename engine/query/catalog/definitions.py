@@ -10,7 +10,7 @@ from exdbsql.schema.lexer.identifiers import quote_name, quote_names
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import TokenKind, tokenize
 from exdbsql.schema.model.canonical import called_function
-from exdbsql.schema.model.printer import options_sql, timing_sql, unique_key_sql
+from exdbsql.schema.model.printer import direction_sql, index_clauses_sql, timing_sql, unique_key_sql
 from exdbsql.schema.model.stored_calls import trees
 from exdbsql.schema.model.table import (
     Check,
@@ -99,8 +99,7 @@ def index_sql(source: CatalogSource, index: IndexDef, pretty: bool = False) -> s
         index_part_sql(source, index, part, pretty)
         + _collation_sql(source, index, part)
         + operator_class_sql(source, index, part)
-        + " DESC" * part.descending
-        + (" NULLS LAST" if part.descending else " NULLS FIRST") * part.nulls_swapped
+        + direction_sql(part)
         for part in index.columns
     ]
     table = source.names.shown(index.table) if pretty else source.names.qualified(index.table)
@@ -108,12 +107,7 @@ def index_sql(source: CatalogSource, index: IndexDef, pretty: bool = False) -> s
         table = f"ONLY {table}"
     name = quote_name(bare_name(index.name))
     text = f"CREATE {'UNIQUE ' * index.unique}INDEX {name} ON {table} USING {quote_name(index.method)} ({', '.join(parts)})"
-    if index.include:
-        text += f" INCLUDE ({quote_names(index.include)})"
-    if index.nulls_not_distinct:
-        text += " NULLS NOT DISTINCT"
-    if index.options:
-        text += f" WITH {options_sql(index.options)}"
+    text += index_clauses_sql(index)
     if index.where is not None:
         text += f" WHERE {source.expression_sql(index.where, source.dictionary.tables[index.table], pretty)}"
     return text

@@ -7,7 +7,7 @@ from exdbsql.engine.query.catalog.definitions import index_part_sql, operator_cl
 from exdbsql.engine.query.catalog.member_names import operator_sql
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.functions.registry import RoutineKind
-from exdbsql.schema.model.printer import exclusion_sql
+from exdbsql.schema.model.printer import direction_sql, exclusion_sql
 from exdbsql.schema.model.table import Exclusion, IndexDef
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -24,8 +24,7 @@ def exclusion_definition(source: CatalogSource, index: IndexDef, pretty: bool) -
     parts = [
         index_part_sql(source, index, part, pretty)
         + (operator_class_sql(source, index, part) if index.method != "btree" else "")
-        + " DESC" * part.descending
-        + (" NULLS LAST" if part.descending else " NULLS FIRST") * part.nulls_swapped
+        + direction_sql(part)
         for part in index.columns
     ]
     where = index.where and source.expression_sql(index.where, source.dictionary.tables[index.table], pretty)

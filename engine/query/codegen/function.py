@@ -12,7 +12,8 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.query.codegen.change_statements import StatementCompiler
 from exdbsql.engine.query.codegen.disk_reads import expect_disk, scanned_stores, switch_lines
-from exdbsql.engine.query.codegen.module import Module, indented
+from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
+from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.spilling import is_transition_table
@@ -143,6 +144,12 @@ def parameter_lines(slots: Collection[int]) -> list[str]:
         count = max(slots) + 1
         return [f"{', '.join(f'p{slot}' for slot in range(count))}, = p[:{count}]"]
     return [f"p{slot} = p[{slot}]" for slot in sorted(slots)]
+
+
+def expression_compiler(catalog: Catalog, rows: dict[int, str]) -> tuple[Module, ExpressionCompiler]:
+    """A new module for `compile_function`, and its compiler. `rows` has the variable of each relation's row."""
+    module = Module(catalog)
+    return module, RowsCompiler(module).streams.expressions(Frame(module, module.root.lines, rows))
 
 
 def compile_function(module: Module, arguments: Sequence[str], result: str) -> Callable[..., Any]:

@@ -23,6 +23,7 @@ from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.partitions.tree import tree_of
 from exdbsql.engine.query.codegen.brief_reads import reads_few_rows
 from exdbsql.engine.query.codegen.harmless import HARMLESS, is_harmless
+from exdbsql.engine.query.codegen.index_reads import key_of
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.session_constants import with_session_constants
@@ -203,7 +204,7 @@ class _LookupWriter:
         self.row = self.frame.env[scan.rel]
 
     def by_key(self, access: PointAccess) -> list[str]:
-        key = self._key(access.key)
+        key = key_of(access.key, self.compiler)
         routing, reordering = self._in_leaf(access) if self.module.is_partitioned(self.scan.table) else ([], [])
         return [
             *routing,
@@ -224,10 +225,6 @@ class _LookupWriter:
         reordering = [f"if {row} and leaf.to_root:", f"    {row} = leaf.to_root({row})"]
         return routing, reordering * any(one.to_root for one in tree.leaves)
 
-    def _key(self, key: Sequence[Expr]) -> str:
-        codes = [self.compiler.value(k) for k in key]
-        return codes[0] if len(codes) == 1 else f"({', '.join(codes)})"
-
     def _changed(self) -> list[str]:
         return [f"if {self.table}.changed_at > snapshot:", "    return None"]
 
@@ -247,7 +244,7 @@ class _LookupWriter:
 
     def by_value(self, access: SeekAccess) -> list[str]:
         index = self.module.index(self.scan.table, access.index)
-        value, changed = self._key(access.key), self._changed()
+        value, changed = key_of(access.key, self.compiler), self._changed()
         if self._gives_key_alone():
             element = f"({'key, ' * len(self.plan.exprs)})"
             several = [*changed, f"return [{element} for key in keys]"]

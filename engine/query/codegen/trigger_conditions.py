@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from exdbsql.engine.mvcc.tables.catalog import Catalog
-from exdbsql.engine.query.codegen.module import Frame, Module
-from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.statements import NEW_REL, OLD_REL, BoundTriggers
 from exdbsql.engine.txn.routine_host import TriggerCall
@@ -23,10 +21,10 @@ def compile_triggers(bound: BoundTriggers, catalog: Catalog) -> RelationTriggers
 
 
 def _condition_function(condition: Expr, catalog: Catalog) -> Callable[..., bool]:
-    from exdbsql.engine.query.codegen.function import compile_function  # That module compiles changes.
-
-    module = Module(catalog)
-    frame = Frame(module, module.root.lines, {OLD_REL: "old", NEW_REL: "row"})
-    return compile_function(
-        module, ("txn", "old", "row"), RowsCompiler(module).streams.expressions(frame).true(condition)
+    from exdbsql.engine.query.codegen.function import (  # That module compiles changes.
+        compile_function,
+        expression_compiler,
     )
+
+    module, compiler = expression_compiler(catalog, {OLD_REL: "old", NEW_REL: "row"})
+    return compile_function(module, ("txn", "old", "row"), compiler.true(condition))

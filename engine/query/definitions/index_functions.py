@@ -13,9 +13,7 @@ from exdbsql.engine.mvcc.tables.computed_index import IndexFunction
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, column_part
 from exdbsql.engine.query.binder.definitions import stored_expression
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
-from exdbsql.engine.query.codegen.function import compile_function
-from exdbsql.engine.query.codegen.module import Frame, Module
-from exdbsql.engine.query.codegen.rows import RowsCompiler
+from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.definitions.index_routines import may_read_zones
 from exdbsql.engine.query.ir.call_costs import is_costly
 from exdbsql.engine.query.ir.expressions import Call, Expr
@@ -40,9 +38,7 @@ def index_function(table: Table, definition: IndexDef, dictionary: Dictionary) -
     Raises:
         ProgrammingError: what binding finds (42883, 42703, 42804).
     """
-    module = Module(Definitions(dictionary, {}))
-    frame = Frame(module, module.root.lines, {1: "row"})
-    compiler = RowsCompiler(module).streams.expressions(frame)
+    module, compiler = expression_compiler(Definitions(dictionary, {}), {1: "row"})
     made = [_part(table, column, dictionary, compiler) for column in definition.columns]
     codes = [code for code, _ in made]
     result = codes[0] if len(codes) == 1 else f"({', '.join(codes)})"

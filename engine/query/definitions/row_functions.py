@@ -20,7 +20,7 @@ from exdbsql.engine.query.binder.definitions import (
     new_expression,
 )
 from exdbsql.engine.query.binder.system.object_identifiers import with_definition_names
-from exdbsql.engine.query.codegen.function import compile_function
+from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.row_checks import row_checks
 from exdbsql.engine.query.codegen.rows import RowsCompiler
@@ -73,10 +73,9 @@ def default_function(table: Table, catalog: Catalog, position: int) -> Callable[
 
 def condition_function(text: str, catalog: Catalog, table: Table) -> Callable[[Row], bool]:
     """A function that says whether a condition is true for a row of `table`."""
-    module = Module(catalog)
-    frame = Frame(module, module.root.lines, {ROW_REL: "row"})
+    module, compiler = expression_compiler(catalog, {ROW_REL: "row"})
     condition = bound_check(catalog.dictionary, table, text)
-    return compile_function(module, _OF_ROW, RowsCompiler(module).streams.expressions(frame).true(condition))
+    return compile_function(module, _OF_ROW, compiler.true(condition))
 
 
 def change_function(
@@ -94,9 +93,7 @@ def change_function(
             the value is converted to it by assignment.
         names: the names of the new columns, for messages.
     """
-    module = Module(catalog)
-    frame = Frame(module, module.root.lines, {ROW_REL: "row"})
-    compiler = RowsCompiler(module).streams.expressions(frame)
+    module, compiler = expression_compiler(catalog, {ROW_REL: "row"})
     codes = []
     for (part, target), name in zip(parts, names, strict=True):
         if isinstance(part, int) and table.columns[part].type == target:

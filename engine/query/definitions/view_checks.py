@@ -3,7 +3,7 @@
 from exdbsql.engine.query.binder import definitions
 from exdbsql.engine.query.binder.changes.triggers import view_as_table
 from exdbsql.engine.query.binder.queries.view_rules import NO_COLUMNS, simple_view
-from exdbsql.schema.changes.table_changes import views_reading
+from exdbsql.schema.changes.uses import views_reading
 from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.object_errors import undefined_column

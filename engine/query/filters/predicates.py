@@ -10,9 +10,7 @@ from exdbsql.engine.mvcc.base.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.binder.definitions import ROW_REL, new_expression
-from exdbsql.engine.query.codegen.function import compile_function
-from exdbsql.engine.query.codegen.module import Frame, Module
-from exdbsql.engine.query.codegen.rows import RowsCompiler
+from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.filters.constants import PLACE, refused
 from exdbsql.engine.query.filters.stored_text import from_stored
 from exdbsql.engine.query.ir.expressions import Call, Clock, Column, Compare, Const, Expr, conjuncts, null
@@ -172,9 +170,8 @@ def _has_one_spelling(kind: SqlType) -> bool:
 
 def _compiled(condition: Expr, dictionary: Dictionary, style: DateStyle) -> Callable[[Row], bool]:
     def generate() -> Callable[[Row], object]:
-        module = Module(Definitions(dictionary, {}))
-        frame = Frame(module, module.root.lines, {ROW_REL: "row"})
-        return compile_function(module, ["row"], RowsCompiler(module).streams.expressions(frame).true(condition))
+        module, compiler = expression_compiler(Definitions(dictionary, {}), {ROW_REL: "row"})
+        return compile_function(module, ["row"], compiler.true(condition))
 
     test = style.run(deeply, generate)
 
