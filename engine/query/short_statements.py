@@ -66,7 +66,7 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Insert, Update
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.rules.access.index_conditions import is_null_value
-from exdbsql.engine.query.rules.access.index_searches import served_filters
+from exdbsql.engine.query.rules.indexes.index_searches import served_filters
 from exdbsql.engine.txn.session_sequences import plain_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_references import keys_to_rows

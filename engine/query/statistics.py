@@ -59,7 +59,7 @@ from exdbsql.engine.query.questions import (
     Question,
 )
 from exdbsql.engine.query.rules.access import access_paths
-from exdbsql.engine.query.rules.access.index_searches import SEARCH_SHARE, is_searchable
+from exdbsql.engine.query.rules.indexes.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.txn.rebuilds import unique_definitions
 from exdbsql.schema.model.table import IndexDef, Table

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from exdbsql.cluster.features import PARTIAL_REPLICAS, SUPPORTED_LEVEL
 from exdbsql.cluster.information import ClusterInfo, ClusterState, ExchangeReport, NodeInfo, QuorumReport
@@ -335,6 +335,14 @@ class NodeCalls:
         if step != "end":
             self._session.require_superuser("back up the database")
         return self._database.backups.step(self._session, step)
+
+
+class ClusterSession(CommandSession, Protocol):
+    """The session of a statement that acts on the cluster or reports on it."""
+
+    @property
+    def cluster(self) -> NodeCalls:
+        """The cluster operations."""
 
 
 def _shown(counts: dict[tuple[str, int, int], int]) -> dict[tuple[str, int, int], int]:

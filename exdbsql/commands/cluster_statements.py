@@ -14,14 +14,14 @@
     ALTER CLUSTER FORCE RECOVERY                  continue from this node's data after losing the others
 """
 
-from exdbsql.commands.context import CommandSession
+from exdbsql.commands.cluster_calls import ClusterSession
 from exdbsql.commands.syntax.cluster_syntax import AlterCluster
 from exdbsql.common.result import Answer, Shape
 
 _SHAPE = Shape("ALTER CLUSTER")
 
 
-def alter_cluster(session: CommandSession, statement: AlterCluster) -> Answer:
+def alter_cluster(session: ClusterSession, statement: AlterCluster) -> Answer:
     """Carry it out; what is to be said goes into the session's notices.
 
     Raises:

@@ -10,7 +10,6 @@ from exdbsql.schema.values.object_names import Resolver
 
 if TYPE_CHECKING:
     from exdbsql.backup.source import BackupSource
-    from exdbsql.commands.cluster_calls import NodeCalls
     from exdbsql.commands.configuration.settings import Settings
     from exdbsql.commands.open_cursor import OpenCursor
     from exdbsql.commands.planning.statement_cache import PlannedStatement, StatementCache
@@ -167,10 +166,6 @@ class CommandSession(Protocol):
     @property
     def coordination(self) -> CommandCoordination:
         """The locks and notifications."""
-
-    @property
-    def cluster(self) -> NodeCalls:
-        """The cluster operations."""
 
     @property
     def dictionary(self) -> Dictionary:

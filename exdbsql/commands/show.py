@@ -22,7 +22,7 @@ from typing import Any, Final
 
 from exdbsql.cluster.core.health_states import STALLED
 from exdbsql.cluster.information import ExchangeReport, MemberInfo, QuorumReport
-from exdbsql.commands.cluster_calls import NodeCalls, SessionWait
+from exdbsql.commands.cluster_calls import ClusterSession, NodeCalls, SessionWait
 from exdbsql.commands.configuration.setting_definitions import OF_TRANSACTION, shown_name
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.syntax.control import Show
@@ -55,7 +55,7 @@ def _answer(shape: Shape, rows: Sequence[Row]) -> Answer:
     return shape, list(rows), len(rows), None
 
 
-def show(database: CommandDatabase, session: CommandSession, statement: Show) -> Answer:
+def show(database: CommandDatabase, session: ClusterSession, statement: Show) -> Answer:
     """The rows of a SHOW statement.
 
     Raises:
@@ -70,7 +70,7 @@ def show(database: CommandDatabase, session: CommandSession, statement: Show) ->
         raise
 
 
-def _show(database: CommandDatabase, session: CommandSession, statement: Show) -> Answer:
+def _show(database: CommandDatabase, session: ClusterSession, statement: Show) -> Answer:
     match statement.words:
         case ("tables",):
             return _with_shown_names(session, _tables(database, session))
@@ -255,7 +255,7 @@ _NODES: Final = _shape("SHOW", "node:integer", "address", "rank:integer", "state
 _QUORUM: Final = _shape("SHOW", "node", "address", "rank:integer", "counts:integer", "state")
 
 
-def _nodes(session: CommandSession) -> Answer:
+def _nodes(session: ClusterSession) -> Answer:
     report: QuorumReport = session.cluster.quorum_report()
     return _answer(
         _NODES,
@@ -272,7 +272,7 @@ def _nodes(session: CommandSession) -> Answer:
     )
 
 
-def _quorum(session: CommandSession) -> Answer:
+def _quorum(session: ClusterSession) -> Answer:
     """One row for each node, then the sum and what follows from it."""
     report: QuorumReport = session.cluster.quorum_report()
     rows: list[Row] = [
@@ -291,7 +291,7 @@ def _with_silence(member: MemberInfo) -> str:
     return f"{member.state}, silent for {member.silent_s:.0f} s" if member.silent_s else member.state
 
 
-def _cluster(session: CommandSession) -> Answer:
+def _cluster(session: ClusterSession) -> Answer:
     calls = session.cluster
     report: QuorumReport = calls.quorum_report()
     state, info = calls.cluster_state(), calls.info()
@@ -345,7 +345,7 @@ def _may_write(calls: NodeCalls, state: str, *, has_quorum: bool) -> str:
     return "yes" if has_quorum and state == "ready" and calls.replication.node.health() != STALLED else "no"
 
 
-def _unshipped(session: CommandSession) -> Answer:
+def _unshipped(session: ClusterSession) -> Answer:
     counts = session.cluster.replication.node.exchange.unshipped(refresh=True)
     access, user = session.dictionary.access, session.settings.current_user
     rows = [
@@ -356,7 +356,7 @@ def _unshipped(session: CommandSession) -> Answer:
     return _answer(_shape("SHOW", "table", "node:integer", "rows:bigint"), rows)
 
 
-def _exchanges(session: CommandSession) -> Answer:
+def _exchanges(session: ClusterSession) -> Answer:
     access, user = session.dictionary.access, session.settings.current_user
     rows = [
         (wait.pid, command, phase.name.lower(), done, total or None)

@@ -8,6 +8,7 @@ undo them.
 from dataclasses import replace
 from typing import Final
 
+from exdbsql.commands.cluster_calls import ClusterSession
 from exdbsql.commands.cluster_statements import alter_cluster
 from exdbsql.commands.configuration.setting_definitions import OF_TRANSACTION
 from exdbsql.commands.context import CommandDatabase, CommandSession
@@ -366,7 +367,7 @@ def _discard(session: CommandSession, what: str) -> Answer:
     return _done(f"DISCARD {what.upper()}")
 
 
-def _exchange(session: CommandSession, exchange: Exchange) -> Answer:
+def _exchange(session: ClusterSession, exchange: Exchange) -> Answer:
     kind = "SCATTER" if exchange.push else "GATHER"
     call = session.cluster.scatter if exchange.push else session.cluster.gather
     where = exchange.where.texts(exchange.parameters)

@@ -40,7 +40,7 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
-from exdbsql.engine.query.rules.access.index_searches import served_filters
+from exdbsql.engine.query.rules.indexes.index_searches import served_filters
 from exdbsql.engine.query.runtime.partition_scans import parts_in_key
 from exdbsql.engine.query.semantics.context import COMPARE, Slot
 from exdbsql.schema.syntax.parse import Placeholders

@@ -20,8 +20,8 @@ from exdbsql.engine.query.ir.plan import Plan, output_columns, provided_rels, re
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, as_tuple
 from exdbsql.engine.query.ir.volatility import evaluated_parts
 from exdbsql.engine.query.rules.access.nearest import nearest_of
-from exdbsql.engine.query.rules.costing.costs import Pricing, is_blocking, subqueries, subqueries_in
 from exdbsql.engine.query.rules.costing.estimates import estimate
+from exdbsql.engine.query.rules.costs import Pricing, is_blocking, subqueries, subqueries_in
 from exdbsql.engine.query.statistics import DatabaseStatistics
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.threads.recursion import recursive

@@ -13,6 +13,7 @@ from functools import partial
 from itertools import compress
 from typing import Any, Final, Protocol, TypeVar
 
+from exdbsql.commands.cluster_calls import ClusterSession
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.copy.advice import BLANK_LINE
 from exdbsql.commands.copy.binary_format import BinaryReader
@@ -55,7 +56,7 @@ PIECE: Final = 32 * 1024
 _BATCH: Final = 1000
 
 
-class CopyingSession(CommandSession, Protocol):
+class CopyingSession(ClusterSession, Protocol):
     """A session with its running COPY FROM."""
 
     copying: CopyIn | None

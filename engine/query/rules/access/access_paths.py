@@ -33,12 +33,12 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.volatility import has_effects
-from exdbsql.engine.query.rules.access.candidate_indexes import Candidate, KeyPart, candidate_indexes, partition_key
 from exdbsql.engine.query.rules.access.index_conditions import Conditions, list_length
 from exdbsql.engine.query.rules.access.index_paths import SOME_ROWS, IndexMatch, Path
-from exdbsql.engine.query.rules.access.index_searches import searches
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.costing import unit_costs
+from exdbsql.engine.query.rules.indexes.candidate_indexes import Candidate, KeyPart, candidate_indexes, partition_key
+from exdbsql.engine.query.rules.indexes.index_searches import searches
 from exdbsql.schema.threads.recursion import recursive
 
 __all__ = [

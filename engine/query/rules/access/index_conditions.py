@@ -17,9 +17,9 @@ from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import used_rels
 from exdbsql.engine.query.ir.volatility import differs_per_call, has_effects, needs_guard
 from exdbsql.engine.query.library.similar_patterns import like_escape, similar_to_escape
-from exdbsql.engine.query.rules.access.candidate_indexes import KeyPart
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.costing.estimates import estimate
+from exdbsql.engine.query.rules.indexes.candidate_indexes import KeyPart
 from exdbsql.engine.query.runtime.key_intervals import TIME_CASTS
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT

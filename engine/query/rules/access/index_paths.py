@@ -14,12 +14,12 @@ from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Const, Expr, InSubquery
 from exdbsql.engine.query.ir.plan import Access, ListAccess, PointAccess, RangeAccess, Scan, SeekAccess, used_rels
-from exdbsql.engine.query.rules.access.candidate_indexes import Candidate, distinct_values, share_held
 from exdbsql.engine.query.rules.access.index_conditions import Conditions, Restriction, is_null_value, list_length
 from exdbsql.engine.query.rules.access.key_alternatives import key_alternatives
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.costing import unit_costs
 from exdbsql.engine.query.rules.costing.estimates import share_of
+from exdbsql.engine.query.rules.indexes.candidate_indexes import Candidate, distinct_values, share_held
 
 SOME_ROWS: Final = 1000
 """A table counts as having at least this many rows, so that the plan for a small table suits its growth."""

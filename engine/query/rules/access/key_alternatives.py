@@ -12,9 +12,9 @@ from typing import Final
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import KeyTest
 from exdbsql.engine.query.ir.volatility import has_effects
-from exdbsql.engine.query.rules.access.candidate_indexes import KeyPart
 from exdbsql.engine.query.rules.access.index_conditions import Conditions, Restriction, is_null_value, list_length
 from exdbsql.engine.query.rules.common import Statistics
+from exdbsql.engine.query.rules.indexes.candidate_indexes import KeyPart
 from exdbsql.engine.query.runtime.patterns import PREFIX_FUNCTIONS
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BIGINT

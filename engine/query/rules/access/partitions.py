@@ -19,9 +19,9 @@ from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Ex
 from exdbsql.engine.query.ir.leakproof import without_barrier
 from exdbsql.engine.query.ir.volatility import is_volatile
 from exdbsql.engine.query.rules.access.access_paths import best_path
-from exdbsql.engine.query.rules.access.candidate_indexes import KeyPart, partition_key
 from exdbsql.engine.query.rules.access.index_conditions import Conditions, Restriction, is_null_value
 from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.engine.query.rules.indexes.candidate_indexes import KeyPart, partition_key
 from exdbsql.schema.threads.recursion import recursive
 
 _OPERATORS: Final = ("==", "<", "<=", ">", ">=", "IS", "IS NOT")

@@ -1,1 +1,1 @@
-"""Estimates the rows and the cost of plans."""
+"""Estimates the rows of plans, and gives the cost of each basic step."""

@@ -18,10 +18,10 @@ from exdbsql.engine.query.ir import expressions as e
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Join, Plan, Scan, holds_plan, used_rels, walk
-from exdbsql.engine.query.rules.access.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.costing.function_rows import function_rows
 from exdbsql.engine.query.rules.costing.looked_up_values import with_looked_up_value
+from exdbsql.engine.query.rules.indexes.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN
 

@@ -7,8 +7,8 @@ from dataclasses import replace
 from exdbsql.engine.query.ir.plan import Join, Plan, Scan, provided_rels, used_rels
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.costing import unit_costs
-from exdbsql.engine.query.rules.costing.costs import cost
 from exdbsql.engine.query.rules.costing.estimates import estimate
+from exdbsql.engine.query.rules.costs import cost
 from exdbsql.engine.query.rules.joins.join_methods import JoinMethods
 
 

@@ -18,8 +18,8 @@ from exdbsql.engine.query.rules.access.access_paths import Path, best_path, path
 from exdbsql.engine.query.rules.common import Rule, Statistics
 from exdbsql.engine.query.rules.conditions.equal_constants import fixed_side
 from exdbsql.engine.query.rules.costing import unit_costs
-from exdbsql.engine.query.rules.costing.costs import INDEX_PROBE, Pricing, subqueries
 from exdbsql.engine.query.rules.costing.estimates import covers_unique_key
+from exdbsql.engine.query.rules.costs import INDEX_PROBE, Pricing, subqueries
 from exdbsql.engine.query.rules.joins.join_keys import split_equality
 from exdbsql.engine.query.rules.joins.lateral_sides import LATERAL_CALL, LateralSide, lateral_side
 

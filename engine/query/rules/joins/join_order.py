@@ -39,8 +39,8 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.conditions.pushdown import push
 from exdbsql.engine.query.rules.costing import unit_costs
-from exdbsql.engine.query.rules.costing.costs import cost
 from exdbsql.engine.query.rules.costing.estimates import estimate, relations_of, rows_wanted, share_of
+from exdbsql.engine.query.rules.costs import cost
 from exdbsql.engine.query.rules.joins.join_graph import JoinGraph, Relation, inputs_in_tree
 from exdbsql.engine.query.rules.joins.join_search import JoinSearch, Tree
 from exdbsql.schema.threads.recursion import recursive

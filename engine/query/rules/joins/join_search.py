@@ -19,8 +19,8 @@ from exdbsql.engine.query.ir.plan import Filter, HashAccess, Join, Plan, Scan, p
 from exdbsql.engine.query.rules.access.access_paths import choose
 from exdbsql.engine.query.rules.common import Rule, Statistics
 from exdbsql.engine.query.rules.costing import unit_costs
-from exdbsql.engine.query.rules.costing.costs import Cost, cost
 from exdbsql.engine.query.rules.costing.estimates import estimate, relations_of, share_of
+from exdbsql.engine.query.rules.costs import Cost, cost
 from exdbsql.engine.query.rules.joins.join_graph import Edge, JoinGraph, Relation
 from exdbsql.engine.query.rules.joins.join_methods import RUNS, JoinMethods
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass

@@ -18,7 +18,7 @@ from exdbsql.engine.query.ir.volatility import may_move, needs_guard
 from exdbsql.engine.query.rules.access.access_paths import best_path
 from exdbsql.engine.query.rules.common import Rule, Statistics
 from exdbsql.engine.query.rules.conditions.pushdown import push
-from exdbsql.engine.query.rules.costing.costs import cost
+from exdbsql.engine.query.rules.costs import cost
 from exdbsql.engine.query.rules.joins.join_graph import inputs_in_tree
 from exdbsql.engine.query.rules.subqueries.subquery_filters import parameterized
 from exdbsql.schema.threads.recursion import recursive

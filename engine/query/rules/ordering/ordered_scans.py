@@ -24,10 +24,10 @@ from exdbsql.engine.query.rules.access.access_paths import (
     counted,
     ordered_path,
 )
-from exdbsql.engine.query.rules.access.candidate_indexes import candidate_indexes, distinct_values
 from exdbsql.engine.query.rules.access.index_conditions import list_length
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.costing import unit_costs
+from exdbsql.engine.query.rules.indexes.candidate_indexes import candidate_indexes, distinct_values
 from exdbsql.engine.query.rules.ordering.sort_keys import Demand
 from exdbsql.schema.types.sql_types import BOOLEAN
 

@@ -20,8 +20,8 @@ from exdbsql.engine.query.ir.volatility import may_move
 from exdbsql.engine.query.rules.access.access_paths import best_path
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.conditions import pushdown
-from exdbsql.engine.query.rules.costing.costs import INDEX_PROBE, cost, drivers
 from exdbsql.engine.query.rules.costing.estimates import estimate, relations_of
+from exdbsql.engine.query.rules.costs import INDEX_PROBE, cost, drivers
 from exdbsql.engine.query.rules.joins import join_order
 from exdbsql.engine.query.rules.sublinks.correlation import keys_of, keys_of_arms, map_tests, may_replan
 from exdbsql.schema.types.sql_types import BOOLEAN

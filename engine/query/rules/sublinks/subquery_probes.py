@@ -22,8 +22,8 @@ from exdbsql.engine.query.ir.volatility import may_move
 from exdbsql.engine.query.rules.access import access_paths
 from exdbsql.engine.query.rules.common import Rule, Statistics
 from exdbsql.engine.query.rules.costing import unit_costs
-from exdbsql.engine.query.rules.costing.costs import Pricing, drivers, evaluations, is_blocking, is_parameterized
 from exdbsql.engine.query.rules.costing.estimates import ITERATIONS, estimate, rows_wanted
+from exdbsql.engine.query.rules.costs import Pricing, drivers, evaluations, is_blocking, is_parameterized
 from exdbsql.engine.query.rules.sublinks.correlation import map_tests
 from exdbsql.engine.query.rules.sublinks.plain_exists import unordered
 from exdbsql.engine.query.rules.sublinks.semi_joins import as_exists

@@ -17,8 +17,8 @@ from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import Scan, SearchAccess, used_rels, walk
 from exdbsql.engine.query.ir.volatility import is_volatile
 from exdbsql.engine.query.library.similar_patterns import like_escape
-from exdbsql.engine.query.rules.access.candidate_indexes import Candidate, computed_candidate
 from exdbsql.engine.query.rules.common import Statistics
+from exdbsql.engine.query.rules.indexes.candidate_indexes import Candidate, computed_candidate
 from exdbsql.engine.query.semantics.extension_operators import as_text
 from exdbsql.schema.types.sql_types import TEXT
 
