@@ -9,6 +9,7 @@ release reached: the same definitions, the same rows, or an error. This version 
   :mod:`exdbsql.schema.versioning.overrides`. Level 0 has the replacements of level 1 below its own.
 - `rules` assembles them. A stored definition that no longer binds is also bound with them, and so is a start-up
   schema that level 1 accepts.
+- `startup_binding` and `startup_texts` give every start-up schema the texts that release 0.3.0 stored.
 
 Nodes of level 2 log the result of DDL, and can be members beside this version. `level_2.gate` finds the definitions
 that they cannot use, and `level_2.clients` hides those from their clients. `level_3` finds those that need level 4.

@@ -2,7 +2,8 @@
 
 from typing import Final
 
-from exdbsql.engine.compat.level import LEVEL_0, LEVEL_1
+from exdbsql.engine.compat import startup_binding, startup_texts
+from exdbsql.engine.compat.level import LEVEL_0, LEVEL_1, STARTUP
 from exdbsql.engine.compat.level_0 import binding as binding_0
 from exdbsql.engine.compat.level_0 import syntax, values
 from exdbsql.engine.compat.level_1 import (
@@ -18,9 +19,7 @@ from exdbsql.engine.compat.level_1 import (
     renames,
     texts,
 )
-from exdbsql.engine.compat.startup_texts import released_text, was_followed
 from exdbsql.engine.ddl.alterations import conversion_style
-from exdbsql.schema.changes.dependents import StartupRules, register_startup_rules
 from exdbsql.schema.versioning.overrides import Overrides, register_fallback
 
 MODULES: Final = (
@@ -38,6 +37,8 @@ MODULES: Final = (
     binding_0,
     syntax,
     values,
+    startup_binding,
+    startup_texts,
 )
 """Importing these registers their replacements."""
 
@@ -47,6 +48,7 @@ STARTUP_RULES: Final = Overrides(
     {one: old for one, old in LEVEL_1_RULES.functions.items() if one is not conversion_style}, LEVEL_0_RULES
 )
 """The rules of level 1 for a start-up script, which converts its rows under its own settings."""
+STARTUP_SPELLINGS: Final = STARTUP.overrides()
+"""They apply to every start-up schema, with or without the rules of level 1."""
 
 register_fallback(LEVEL_1_RULES)
-register_startup_rules(StartupRules(was_followed, released_text))

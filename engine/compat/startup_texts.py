@@ -1,22 +1,54 @@
 """Spells the definitions that a start-up schema alters as release 0.3.0 did, because stored data has that spelling."""
 
+from exdbsql.engine.compat.level import STARTUP, AnyFunction
 from exdbsql.engine.query.bound.binding import column_names
+from exdbsql.engine.query.bound.constants import routine_name_edits
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.explicit import explicit_text
 from exdbsql.engine.query.bound.printer import Printer, dotted
 from exdbsql.engine.query.semantics.scope import Source
 from exdbsql.schema.bound.changes import Changes
+from exdbsql.schema.bound.refs import database_of
+from exdbsql.schema.changes.dependents import bound_texts, printed_for
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import tokenize
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.references import replaced
+from exdbsql.schema.model.references import Edits, replaced
+from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.model.stored_calls import calls_in
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.syntax import nodes as syntax
 
 
-def was_followed(bound: BoundDefinition, changes: Changes) -> bool:
+@STARTUP.replaces(bound_texts)
+def _bound_texts(current: AnyFunction, texts: object, before: Dictionary, changes: Changes) -> object:
+    return {place: one for place, one in current(texts, before, changes).items() if _was_followed(one, changes)}
+
+
+@STARTUP.replaces(printed_for)
+def _printed_for(
+    current: AnyFunction, bound: BoundDefinition, changes: Changes, after: Dictionary, is_explicit: bool
+) -> object:
+    return current(bound, changes, after, is_explicit) if is_explicit else _released_text(bound, changes, after)
+
+
+@STARTUP.replaces(Printer.keeps_alias)
+def _keeps_alias(_: AnyFunction, printer: Printer, old: str, new: str) -> bool:
+    return new in printer._mentioned or bool(printer._bound.all(syntax.LockingClause))
+
+
+@STARTUP.replaces(routine_name_edits)
+def _without_signatures(_: AnyFunction, bound: BoundDefinition, changes: Changes, after: Dictionary) -> Edits:
+    names = Names(after, SearchPath(database_of(bound.stored), ()))
+    return {
+        (one.start, one.end): one.spelled(names.qualified(name))
+        for one, old in bound.named_routines.items()
+        if (name := changes.routine(old).name) != old.name
+    }
+
+
+def _was_followed(bound: BoundDefinition, changes: Changes) -> bool:
     """The release followed no keys, and no columns that a text gets from a function or a composite value."""
     if changes.overloaded or any(ref.kind != "column" for ref in changes.renamed):
         return True
@@ -37,7 +69,7 @@ def _lists_fields(bound: BoundDefinition, changes: Changes) -> bool:
     return ").*" in bound.stored.text and any(one.name in changes.reshaped for one in columns)
 
 
-def released_text(bound: BoundDefinition, changes: Changes, after: Dictionary) -> tuple[BoundDefinition, str]:
+def _released_text(bound: BoundDefinition, changes: Changes, after: Dictionary) -> tuple[BoundDefinition, str]:
     """An equivalent definition in the old dictionary, and its text for the new one."""
     stored, before = bound.stored, bound.dictionary
     if changes.overloaded and not changes.renamed:

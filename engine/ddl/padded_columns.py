@@ -17,7 +17,7 @@ from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.model.table import Column, ForeignKey, IndexDef, Table, TableKind, UniqueKey
 from exdbsql.schema.types.sql_types import TEXT, array_of
 from exdbsql.schema.types.type_names import parse_type
-from exdbsql.schema.versioning.startup import in_startup_schema
+from exdbsql.schema.versioning.overrides import in_startup_schema
 
 Group = list[tuple[Table, Column]]
 """Columns whose values are compared with each other."""

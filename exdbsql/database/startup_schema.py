@@ -19,7 +19,7 @@ from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.common.interface import IDLE
 from exdbsql.database.database import Database
 from exdbsql.database.script_reader import ScriptReader
-from exdbsql.engine.compat.rules import STARTUP_RULES
+from exdbsql.engine.compat.rules import STARTUP_RULES, STARTUP_SPELLINGS
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.alterations import check_expressions, single_steps
 from exdbsql.engine.disk.binding import require_rocksdb
@@ -43,8 +43,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.model.system_tables import LARGE_OBJECTS
-from exdbsql.schema.versioning.overrides import Overrides, overriding
-from exdbsql.schema.versioning.startup import running_startup_schema
+from exdbsql.schema.versioning.overrides import Overrides, overriding, running_startup_schema
 from exdbsql.session.session import Session
 
 log = logging.getLogger("exdbsql")
@@ -84,7 +83,7 @@ def _definitions(dictionary: Dictionary) -> dict[str, Any]:
 
 def load_startup_schema(source: str | Path) -> Dictionary:
     """Read a start-up schema from a file or a text. Errors carry the file, line and column."""
-    with schema_text(source) as text, hiding_passwords(), running_startup_schema():
+    with schema_text(source) as text, hiding_passwords(), running_startup_schema(STARTUP_SPELLINGS):
         # A schema that feature level 1 accepts must give the same definitions as in all earlier releases.
         with suppress(Error):
             return _load(text, source, STARTUP_RULES)

@@ -75,7 +75,6 @@ from exdbsql.schema.model.table_rules import (
 )
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.versioning.overrides import overridable
-from exdbsql.schema.versioning.startup import in_startup_schema
 
 
 def alter_table(dictionary: Dictionary, stmt: AlterTable) -> Dictionary:
@@ -309,7 +308,7 @@ def with_typed_constants(made: Dictionary, before: Dictionary, table: str) -> Di
     """`made`, in which the expressions of a retyped table keep their constants and casts."""
 
     def rewrite(old: StoredText) -> str:
-        return old.text if in_startup_schema() else definition_binder().retyped(old, table, before, made)
+        return definition_binder().retyped(old, table, before, made)
 
     entries = [("tables", table), *(("indexes", one.name) for one in made.indexes_of(table))]
     values = {one: with_texts(one[0], value_of(made, *one), rewrite) for one in entries}

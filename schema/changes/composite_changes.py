@@ -41,7 +41,6 @@ from exdbsql.schema.types.nested_types import (
 )
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 from exdbsql.schema.versioning.overrides import overridable
-from exdbsql.schema.versioning.startup import in_startup_schema
 
 
 def change_attributes(dictionary: Dictionary, old: SqlType, action: ddl.ChangeAttributes) -> Dictionary:
@@ -111,7 +110,7 @@ def with_current_types(before: Dictionary, made: Dictionary, statement: ddl.DdlS
     version = made.version
     for name in sorted(changed):
         if _drops_field(before, statement, name):
-            _require_no_constructors(before, made, name)
+            require_no_constructors(before, made, name)
         if find_type(made, name) is None:
             made = _without_users(before, made, name, cascade=getattr(statement, "cascade", False))
         if isinstance(statement, ddl.AlterTable) and name == statement.name:
@@ -129,7 +128,8 @@ def _drops_field(before: Dictionary, statement: ddl.DdlStatement, name: str) -> 
     return False
 
 
-def _require_no_constructors(before: Dictionary, made: Dictionary, name: str) -> None:
+@overridable
+def require_no_constructors(before: Dictionary, made: Dictionary, name: str) -> None:
     """Refuse to drop a field while a literal or a ROW lists the fields, because its values would move to others.
 
     Exactly these expressions fail to bind if the type has one more field.
@@ -144,7 +144,7 @@ def _require_no_constructors(before: Dictionary, made: Dictionary, name: str) ->
     wider = refreshed(before, wider, [name], drops=True)
     for part, key, _ in entries_with(made, ("type", name)):
         value = value_of(wider, part, key)
-        for text in () if value is None or in_startup_schema() else texts_of(part, value):
+        for text in () if value is None else texts_of(part, value):
             try:
                 checked_definition(text, wider)
             except Error as error:

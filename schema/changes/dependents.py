@@ -10,11 +10,11 @@ A definition that did not bind before follows only the stored names in its text.
 follow its columns in ALTER TABLE, like its keys.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from exdbsql.schema.bound.binder import Definition, definition_binder
 from exdbsql.schema.bound.changes import Changes, changes_of
@@ -32,7 +32,6 @@ from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.model.stored_texts import TEXT_PARTS, StoredText, texts_of, with_texts
 from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.versioning.overrides import overridable
-from exdbsql.schema.versioning.startup import in_startup_schema
 
 _USED_BY: Final = {
     "query": "by a view or rule",
@@ -40,27 +39,6 @@ _USED_BY: Final = {
     "condition": "in a trigger definition",
     "policy": "in a policy definition",
 }
-
-
-class StartupRules(NamedTuple):
-    """How a start-up schema treats its definitions, whose texts must equal those of stored data.
-
-    Attributes:
-        follows: whether some changes affect a definition.
-        printed: the printer to try first.
-    """
-
-    follows: Callable[[Any, Changes], bool]
-    printed: Callable[[Any, Changes, Dictionary], tuple[Definition, str]]
-
-
-_startup: StartupRules | None = None
-
-
-def register_startup_rules(rules: StartupRules) -> None:
-    """Set the rules for all start-up schemas of this process."""
-    global _startup
-    _startup = rules
 
 
 class Place(NamedTuple):
@@ -82,9 +60,7 @@ def with_changes_followed(before: Dictionary, made: Dictionary, changes: Changes
     """Like `with_dependents`, for any changes."""
     after = with_declarations(before, made, changes)
     texts = kept_texts(before, after, changes, candidates(before, changes))
-    bound = {place: definition_binder().bind(found[0], before) for place, found in texts.items()}
-    if in_startup_schema() and _startup:
-        bound = {place: one for place, one in bound.items() if _startup.follows(one, changes)}
+    bound = bound_texts(texts, before, changes)
     uses = dropped_uses(before, after, changes)
     for place, definition in bound.items():
         for ref in definition.references:
@@ -96,6 +72,14 @@ def with_changes_followed(before: Dictionary, made: Dictionary, changes: Changes
     after = without_lost(before, after, changes, {ref: uses[ref] for ref in changes.dropped})
     after = reprinted(before, after, changes, {one: texts[one][0] for one in bound}, bound)
     return made if after is made else replace(after, version=made.version)
+
+
+@overridable
+def bound_texts(
+    texts: Mapping[Place, list[StoredText]], before: Dictionary, changes: Changes
+) -> dict[Place, Definition]:
+    """The definitions that follow some changes."""
+    return {place: definition_binder().bind(found[0], before) for place, found in texts.items()}
 
 
 def candidates(before: Dictionary, changes: Changes) -> set[Entry]:
@@ -199,10 +183,7 @@ def reprinted(
     while todo:
         binder = definition_binder()
         for place in todo:
-            if in_startup_schema() and _startup and place not in explicit:
-                bound[place], printed[place] = _startup.printed(bound[place], changes, after)
-            else:
-                printed[place] = binder.printed(bound[place], changes, after, place in explicit)
+            bound[place], printed[place] = printed_for(bound[place], changes, after, place in explicit)
         made = with_new_texts(after, printed)
         current, failed = _texts_at(made, (place.entry for place in printed), Changes()), {}
         for place in (one for one in printed if bound[one].error is None):
@@ -220,6 +201,12 @@ def reprinted(
                 raise _refusal(before, text, failed[place])
         explicit.update(todo)
     return made
+
+
+@overridable
+def printed_for(bound: Definition, changes: Changes, after: Dictionary, is_explicit: bool) -> tuple[Definition, str]:
+    """The definition whose meaning the new text must have, and that text."""
+    return bound, definition_binder().printed(bound, changes, after, is_explicit)
 
 
 def _refusal(before: Dictionary, text: StoredText, error: Error | None) -> NotSupportedError:

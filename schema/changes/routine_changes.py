@@ -23,7 +23,7 @@ from exdbsql.schema.model.routines import INVALID_DEFINITION, Routine, RoutineNa
 from exdbsql.schema.model.stored_calls import calls_in
 from exdbsql.schema.model.stored_texts import StoredText, with_texts
 from exdbsql.schema.structures.copies import replace
-from exdbsql.schema.versioning.startup import in_startup_schema
+from exdbsql.schema.versioning.overrides import overridable
 
 DUPLICATE_FUNCTION = "42723"
 
@@ -73,19 +73,20 @@ def create_routine(dictionary: Dictionary, statement: ddl.CreateRoutine) -> Dict
         access.require_owner(role, old.key)
         _refuse_constructor(old)
         check_replacement(old, routine)
-        routine = routine if routine.inputs == old.inputs else _with_former_calls(dictionary, routine)
+        routine = routine if routine.inputs == old.inputs else with_former_calls(dictionary, routine)
         return with_routines(dictionary, {old: replace(routine, comment=old.comment)})
     if (acl := new_acl(access, routine.key, role)) != INITIAL_ACCESS.acl(routine.key):
         access = replace(access, objects=access.objects.set(routine.key, acl))
-    overloads = (*dictionary.routines.get(routine.name, ()), _with_former_calls(dictionary, routine))
+    overloads = (*dictionary.routines.get(routine.name, ()), with_former_calls(dictionary, routine))
     return dictionary.changed(routines=dictionary.routines.set(routine.name, overloads), access=access)
 
 
-def _with_former_calls(dictionary: Dictionary, routine: Routine) -> Routine:
+@overridable
+def with_former_calls(dictionary: Dictionary, routine: Routine) -> Routine:
     """A new routine whose own texts call the overloads that existed before it, if they can."""
 
     def rewrite(text: StoredText) -> str:
-        if in_startup_schema() or all(call.stored(database_of(text)) != routine.name for call in calls_in(text.text)):
+        if all(call.stored(database_of(text)) != routine.name for call in calls_in(text.text)):
             return text.text
         bound, changes = definition_binder().bind(text, dictionary), Changes(overloaded={routine.name})
         overloads = (*dictionary.routines.get(routine.name, ()), routine)

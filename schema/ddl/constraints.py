@@ -12,7 +12,7 @@ from exdbsql.schema.ddl.foreign_keys import read_references, read_timing
 from exdbsql.schema.ddl.names import read_column_names, read_located_columns
 from exdbsql.schema.ddl.sequences import read_identity_kind, read_sequence_options
 from exdbsql.schema.ddl.storage import accept_column_storage, accept_parameters, accept_tablespace, read_collation
-from exdbsql.schema.errors import Error, ProgrammingError
+from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.tokens import Token, TokenKind
 from exdbsql.schema.model.expressions import default_expression
 from exdbsql.schema.model.sequences import SequenceOptions
@@ -267,23 +267,6 @@ def continues_expression(previous: Token | None, token: Token, following: Token 
         return False
     is_operator = previous.kind is TokenKind.SYMBOL and not previous.is_symbol(")", "]")
     return is_operator or previous.is_word("not", "and", "or", "from", "like", "ilike")
-
-
-class within:
-    """Converts error positions from offsets in an expression to offsets in the whole text."""
-
-    def __init__(self, reader: UtilityReader, start: int) -> None:
-        self._reader = reader
-        self._start = start
-
-    def __enter__(self) -> None:
-        """Nothing to prepare."""
-
-    def __exit__(self, kind: object, problem: object, traceback: object) -> None:
-        """Corrects the error that passes, if one does."""
-        if isinstance(problem, Error):
-            problem.position = self._start + (problem.position or 0)
-            problem.statement = self._reader.text
 
 
 def _refuse_timing(reader: UtilityReader) -> None:

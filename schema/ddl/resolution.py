@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from itertools import islice
 
 from exdbsql.schema.bound.binder import definition_binder
-from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.parser import read_ddl
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.ddl.routine_constants import named_routine, signature_constant
@@ -29,7 +28,7 @@ from exdbsql.schema.model.stored_calls import Call, calls_in, implied_label, tre
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.type_names import user_array_element
-from exdbsql.schema.versioning.startup import in_startup_schema
+from exdbsql.schema.versioning.overrides import in_startup_schema, overridable
 
 __all__ = ["ResolvingReader", "is_contested", "resolved_ddl", "resolved_expression"]
 
@@ -50,9 +49,8 @@ def resolved_ddl(text: str, names: Names) -> tuple[str, DdlStatement | None]:
     reader = ResolvingReader(text, tokens, names)
     statement = read_ddl(reader)
     reader.expect_end()
-    for start, end in reader.slices:
-        with within(reader, start):  # The parser has not yet read the expressions beside a LIKE clause.
-            references_in(text[start:end])
+    for span in sorted(reader.slices):  # The parser has not yet read the expressions beside a LIKE clause.
+        reader.parsed(span, references_in)
     for rewrite in (_without_databases, _with_casts):
         if edits := {(start, end): new for start, end in reader.slices if (new := rewrite(text[start:end], names))}:
             return resolved_ddl(replaced(text, edits), names)
@@ -82,9 +80,10 @@ def _resolve_slice(reader: ResolvingReader, start: int, end: int, names: Names) 
         reader.resolve_entry("collations", parts, start + first, start + last)
 
 
+@overridable
 def is_contested(call: Call, names: Names) -> bool:
-    """Whether several schemas of the path have a routine for a call. A start-up schema takes the first, like 0.3.0."""
-    if call.is_operator or call.parts != (bare_name(call.parts[0]),) or in_startup_schema():
+    """Whether several schemas of the path have a routine for a call."""
+    if call.is_operator or call.parts != (bare_name(call.parts[0]),):
         return False
     found = {one.name for one in names.routines(call.parts) if one.takes(call.arguments)}
     is_built_in = "pg_catalog" in names.searched[1:] and definition_binder().is_built_in_function(*call.parts)

@@ -34,7 +34,7 @@ from exdbsql.schema.sqlstate import (
 )
 from exdbsql.schema.types.type_names import invisible_type, names_folder_type, unreserved_folder
 from exdbsql.schema.types.utility_reader import UtilityReader
-from exdbsql.schema.versioning.startup import in_startup_schema
+from exdbsql.schema.versioning.overrides import in_startup_schema
 
 _CODE_KINDS: Final = ("function", "procedure", "routine", "aggregate", "operator", "trigger", "policy")
 _KINDS: Final = (

@@ -23,7 +23,7 @@ from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.nested_types import user_types, with_element
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.session_zone import in_utc
-from exdbsql.schema.versioning.startup import in_startup_schema
+from exdbsql.schema.versioning.overrides import overridable
 
 
 def constant_edits(bound: BoundDefinition, changes: Changes, after: Dictionary) -> Edits:
@@ -44,17 +44,18 @@ def constant_edits(bound: BoundDefinition, changes: Changes, after: Dictionary) 
     ):
         if new := changes.renamed.get(Ref("schema", stored_schema(database, ".".join(split_identifiers(node.value))))):
             edits[node.start, bound.token(node.start).end] = quote_text(quote_name(bare_name(new)))
-    return edits | _routine_names(bound, changes, after)
+    return edits | routine_name_edits(bound, changes, after)
 
 
-def _routine_names(bound: BoundDefinition, changes: Changes, after: Dictionary) -> Edits:
+@overridable
+def routine_name_edits(bound: BoundDefinition, changes: Changes, after: Dictionary) -> Edits:
     """A regproc constant needs a signature once its name has several routines."""
     edits, names = {}, Names(after, SearchPath(database_of(bound.stored), ()))
     prefixed = {one.operand.start: one.start for one in bound.all(syntax.Cast) if one.is_literal}
     for one, old in bound.named_routines.items():
         new = changes.routine(old)
         is_unclear = old.signature != new.signature if one.suffix else len(after.routines.get(new.name, ())) > 1
-        if is_unclear and not in_startup_schema():
+        if is_unclear:
             text = f"{signature_constant(new, names)}::regprocedure"
             text += "::regproc" * (one.start in prefixed and not one.suffix)
             edits[prefixed.get(one.start, one.start), one.end] = text

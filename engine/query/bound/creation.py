@@ -36,7 +36,7 @@ from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.operators import OTHER
 from exdbsql.schema.syntax.spans import Span, operand_start, operator_site
-from exdbsql.schema.versioning.startup import in_startup_schema
+from exdbsql.schema.versioning.overrides import overridable
 
 _ATOMS: Final = (
     syntax.ColumnRef,
@@ -93,7 +93,9 @@ def _bound_text(new: StoredText, known: Dictionary, author: Names, keeps_strings
             raise error
     edits = _functions(bound, author) | ({} if keeps_strings else date_edits(bound) | name_edits(bound, author))
     for node in bound.nodes:  # An outer node comes first, and so does its opening parenthesis.
-        for span, text in _operator(bound, node) if isinstance(node, syntax.Operation) else _field_call(bound, node):
+        for span, text in (
+            _operator(bound, node) if isinstance(node, syntax.Operation) else field_call_edits(bound, node)
+        ):
             edits[span] = edits.get(span, "") + text
     if not edits:
         return new.text
@@ -113,8 +115,10 @@ def _functions(bound: BoundDefinition, author: Names) -> Edits:
     return reader.replacements
 
 
-def _field_call(bound: BoundDefinition, node: syntax.Node) -> Iterator[tuple[Span, str]]:
-    if (routine := bound.log.field_calls.get(node.start)) is None or in_startup_schema():
+@overridable
+def field_call_edits(bound: BoundDefinition, node: syntax.Node) -> Iterator[tuple[Span, str]]:
+    """The edits that turn the call ``row.f`` into ``f(row)``."""
+    if (routine := bound.log.field_calls.get(node.start)) is None:
         return
     if isinstance(node, syntax.ColumnRef):
         yield (node.start, node.end), f"{call_name(routine.name)}({dotted(*node.parts[:-1])}.*)"

@@ -31,8 +31,7 @@ from exdbsql.schema.syntax.parse import ParsedStatement
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.session_zone import in_utc
-from exdbsql.schema.versioning.overrides import bind_stored
-from exdbsql.schema.versioning.startup import in_startup_schema
+from exdbsql.schema.versioning.overrides import bind_stored, overridable
 
 N = TypeVar("N", bound=syntax.Node)
 
@@ -89,10 +88,11 @@ class BoundDefinition:
         return {start - self.offset: routine for start, (routine, _) in self.log.calls.items()}
 
     @cached_property
+    @overridable
     def named_routines(self) -> dict[Reference, Routine]:
         """The routine of each regproc or regprocedure constant."""
         names = Names(self.dictionary, SearchPath(database_of(self.stored), (PUBLIC_SCHEMA,)))
-        found = references_in(self.stored.text) if self.stored.place == "query" or not in_startup_schema() else ()
+        found = references_in(self.stored.text)
         return {one.shifted(self.offset): routine for one in found if (routine := named_routine(one, names))}
 
     def callees(self, call: Call) -> list[Routine]:
@@ -181,19 +181,17 @@ class BoundDefinition:
     def references(self) -> set[Ref]:
         """See `Definition`."""
         routines = chain(self.routines.values(), *map(self.callees, calls_in(self.stored.text)))
+        spelled = spelled_objects(self.stored, self.dictionary).values()
+        return {*spelled, *map(routine_ref, routines), *self.resolved_objects()}
+
+    @overridable
+    def resolved_objects(self) -> Iterator[Ref]:
+        """The columns and keys that it uses, and the routines of its constants."""
         unread = set(map(id, self.unread_columns.values()))
-        columns = [*(one.ref for one in self.referents() if id(one) not in unread), *(ref for _, ref in self.written)]
-        if self.stored.place == "body" and in_startup_schema():
-            # As in release 0.3.0, a start-up schema may drop the columns that a body does not name.
-            names = {token.value for token in scan(self.text)}
-            columns = [one for one in columns if one and one.member in names]
-        return {
-            *spelled_objects(self.stored, self.dictionary).values(),
-            *map(routine_ref, routines),
-            *(routine_ref(one) for one in self.named_routines.values() if not in_startup_schema()),
-            *(Ref("relation", name) for name in self.log.keys if not in_startup_schema()),
-            *filter(None, columns),
-        }
+        yield from (one.ref for one in self.referents() if one.ref and id(one) not in unread)
+        yield from (Ref("relation", name) for name in self.log.keys)
+        yield from map(routine_ref, self.named_routines.values())
+        yield from (ref for _, ref in self.written)
 
     @cached_property
     def row_stars(self) -> dict[syntax.Node, str]:
@@ -220,13 +218,14 @@ class BoundDefinition:
         return [one for _, one in self.meaning(changes)] == [one for _, one in other.meaning(Changes())]
 
     @cached_property
+    @overridable
     def joined_rows(self) -> dict[syntax.Node, list[Referent]]:
         """The columns of each whole row of a join. They stay the same wherever `can_fix_columns` holds."""
         partial = {*self.columns, *self.stars, *(one.operand for one in self.all(syntax.Field))}
         found: dict[syntax.Node, list[Referent]] = {}
         for node in (one for one in self.nodes if isinstance(one, syntax.ColumnRef | syntax.Star)):
             row = self.log.rows.get(node.start)
-            if row and row.joined and not (row.owner or node in partial or in_startup_schema()):
+            if row and row.joined and not (row.owner or node in partial):
                 pairs = zip(row.names, row.joined, strict=True)
                 found[node] = [Referent(name, one.source, one.index, (), False) for name, one in pairs]
         return found
@@ -237,10 +236,11 @@ class BoundDefinition:
         joins = (one for one in self.all(syntax.Join) if one.alias and one.alias.name == alias)
         return [item for join in joins for item in joined_items(join)]
 
+    @overridable
     def meaning(self, changes: Changes) -> list[tuple[syntax.Node, object]]:
         """What each node means, with the names that the objects have after some changes."""
         log, numbers = self.log, {node: number for number, node in enumerate(self.all(syntax.FromItem))}
-        is_reshaped = not in_startup_schema() and any(one.owner in changes.reshaped for one in log.sources.values())
+        is_reshaped = any(one.owner in changes.reshaped for one in log.sources.values())
 
         def column(one: Referent) -> object:
             ref, item = one.ref, one.source and one.source.item

@@ -20,7 +20,7 @@ from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.spans import Span, operand_spans, operand_start
 from exdbsql.schema.syntax.tree import find_all, walk
-from exdbsql.schema.versioning.startup import in_startup_schema
+from exdbsql.schema.versioning.overrides import overridable
 
 
 def explicit_text(bound: BoundDefinition, changes: Changes, after: Dictionary) -> str:
@@ -170,9 +170,7 @@ def _pin_call(bound: BoundDefinition, node: syntax.Node, changes: Changes, after
     routine, types = bound.log.calls[node.start]
     if changes.routine(routine).name not in changes.overloaded:
         return
-    if isinstance(node, syntax.Call) and not (
-        in_startup_schema() or _casts_select(node, changes.routine(routine), after)
-    ):
+    if isinstance(node, syntax.Call) and not casts_select(node, changes.routine(routine), after):
         edits[_name_span(bound, node)] = overload_name(routine)
     if isinstance(node, syntax.Quantified):
         types = types[:1] if isinstance(node.right, syntax.Query) else [types[0], f"{types[1]}[]"]
@@ -189,7 +187,8 @@ def _name_span(bound: BoundDefinition, call: syntax.Node) -> Span:
     return call.start, next(one.start for one in scan(bound.text, call.start) if one.is_symbol("("))
 
 
-def _casts_select(call: syntax.Call, routine: Routine, dictionary: Dictionary) -> bool:
+@overridable
+def casts_select(call: syntax.Call, routine: Routine, dictionary: Dictionary) -> bool:
     """Whether arguments of a routine's declared types rule out its other overloads. A pseudo-type has no cast."""
     names = [arg.name if isinstance(arg, syntax.NamedArgument) else None for arg in call.args]
 

@@ -18,7 +18,7 @@ from exdbsql.schema.ddl.resolution import resolved_expression
 from exdbsql.schema.errors import DataError, Error
 from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES, quote_text, split_identifiers
 from exdbsql.schema.lexer.tokens import TokenKind, scan
-from exdbsql.schema.model.references import Edits, string_elements
+from exdbsql.schema.model.references import Edits
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.stored_texts import StoredText
@@ -28,7 +28,7 @@ from exdbsql.schema.syntax.spans import Span
 from exdbsql.schema.types.sql_types import TEXT, TIME, TIMESTAMPTZ, SqlType, array_of
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.array_text import parse_array
-from exdbsql.schema.versioning.startup import in_startup_schema
+from exdbsql.schema.versioning.overrides import overridable
 
 _ELEMENT: Final = re.compile(r'[^\[\](){},"\\]+')
 
@@ -50,6 +50,7 @@ def name_edits(bound: BoundDefinition, author: Names) -> Edits:
     }
 
 
+@overridable
 def date_edits(bound: BoundDefinition) -> Edits:
     """The ISO spelling of each string with dates that needs one. Raises DataError if the binder could not read one."""
     if bound.error and bound.error.sqlstate in (sqlstate.INVALID_DATETIME_FORMAT, sqlstate.DATETIME_FIELD_OVERFLOW):
@@ -58,8 +59,7 @@ def date_edits(bound: BoundDefinition) -> Edits:
     return {
         span: quote_text(spelling)
         for node, kind, span in _typed_strings(bound)
-        if _may_be_date(node.value, style) and not (in_startup_schema() and _was_kept(bound, node, kind))
-        if (spelling := _iso_spelling(node.value, kind, style))
+        if _may_be_date(node.value, style) and (spelling := _iso_spelling(node.value, kind, style))
     }
 
 
@@ -73,16 +73,6 @@ def _style_for(new: StoredText) -> date_style.DateStyle:
     """Code is bound in the zone of its caller, so its constants need an offset even in UTC."""
     style = date_style.current.get()
     return replace(style, zone=style.zone or UTC) if isinstance(new.owner, Routine | Trigger) else style
-
-
-def _was_kept(bound: BoundDefinition, node: syntax.String, kind: SqlType) -> bool:
-    """Whether release 0.3.0 stored a date as written: in code, in a row, or among only strings in a cast ARRAY."""
-    arrays = (one.operand for one in bound.all(syntax.Cast) if isinstance(one.operand, syntax.Array))
-    plain = (
-        one for one in arrays if all(isinstance(e, syntax.String | syntax.Array | syntax.Null) for e in one.elements)
-    )
-    is_listed = any(node in string_elements(one) for one in plain)
-    return is_listed or kind.is_composite or isinstance(bound.stored.owner, Routine | Trigger)
 
 
 def _iso_spelling(text: str, kind: SqlType, style: date_style.DateStyle) -> str | None:

@@ -38,7 +38,7 @@ from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.pseudo_types import is_pseudo
 from exdbsql.schema.types.sql_types import BPCHAR, TEXT, SqlType, array_of
 from exdbsql.schema.types.type_names import stored_type_sql
-from exdbsql.schema.versioning.startup import in_startup_schema
+from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
 def create_table_as(session: CommandSession, transaction: Transaction, statement: CreateTableAs) -> int:

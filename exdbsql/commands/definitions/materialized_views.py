@@ -38,7 +38,7 @@ from exdbsql.schema.types.collations import collate_sql
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import stored_type_sql
 from exdbsql.schema.values import date_style
-from exdbsql.schema.versioning.startup import in_startup_schema
+from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
 def materialize(session: CommandSession, statement: Materialize) -> tuple[str, int]:

@@ -28,7 +28,7 @@ from exdbsql.schema.types.sql_types import (
     SqlType,
     array_of,
 )
-from exdbsql.schema.versioning.startup import in_startup_schema
+from exdbsql.schema.versioning.overrides import in_startup_schema
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
