@@ -1,10 +1,12 @@
 """Binds the definitions of a start-up schema as release 0.3.0 did, which fixed less of their meaning."""
 
+from itertools import pairwise
+
 from exdbsql.engine.compat.level import STARTUP, AnyFunction
 from exdbsql.engine.query.bound.creation import field_call_edits
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.explicit import casts_select
-from exdbsql.engine.query.bound.literals import date_edits
+from exdbsql.engine.query.bound.literals import date_edits, marked_names
 from exdbsql.schema.bound.changes import Changes
 from exdbsql.schema.bound.refs import Ref
 from exdbsql.schema.changes.alter_changes import with_typed_constants
@@ -15,6 +17,7 @@ from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import Edits, string_elements
 from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.table import View
 from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType
@@ -64,6 +67,15 @@ def _meaning(current: AnyFunction, bound: BoundDefinition, changes: Changes) -> 
     return [(node, (one[0], False) if isinstance(node, syntax.Join) else one) for node, one in current(bound, changes)]
 
 
+@STARTUP.replaces(marked_names)
+def _marked_names(_: AnyFunction, bound: BoundDefinition) -> set[int]:
+    """The release judged by the adjacent tokens, so ``regclass 't'`` got a second cast."""
+    tokens = list(scan(bound.text))
+    casts = (one for one, after in pairwise(tokens) if after.is_symbol("::") or after.is_word("as"))
+    arguments = (one for call, one in zip(tokens, tokens[2:], strict=False) if call.is_word("nextval"))
+    return {one.start for one in (*casts, *arguments)}
+
+
 @STARTUP.replaces(date_edits)
 def _date_edits(current: AnyFunction, bound: BoundDefinition) -> Edits:
     strings, types = {one.start: one for one in bound.all(syntax.String)}, bound.log.constants
@@ -71,7 +83,9 @@ def _date_edits(current: AnyFunction, bound: BoundDefinition) -> Edits:
 
 
 def _was_kept(bound: BoundDefinition, node: syntax.String, kind: SqlType) -> bool:
-    """Whether release 0.3.0 stored a date as written: in code, in a row, or among only strings in a cast ARRAY."""
+    """Whether release 0.3.0 stored a date as written: in code, a row, a view's default, or a cast ARRAY of strings."""
+    if isinstance(bound.stored.owner, View) and bound.stored.place == "default":
+        return True
     arrays = (one.operand for one in bound.all(syntax.Cast) if isinstance(one.operand, syntax.Array))
     plain = (
         one for one in arrays if all(isinstance(e, syntax.String | syntax.Array | syntax.Null) for e in one.elements)

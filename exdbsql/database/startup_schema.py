@@ -24,8 +24,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.alterations import check_expressions, single_steps
 from exdbsql.engine.disk.binding import require_rocksdb
 from exdbsql.engine.durability.seed import Seed
-from exdbsql.engine.query.bound.definition import BoundDefinition
-from exdbsql.engine.query.bound.literals import date_edits, may_have_styled_dates
+from exdbsql.engine.query.bound.literals import may_have_styled_dates, with_iso_dates
 from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema import dictionary as public
 from exdbsql.schema import sqlstate
@@ -40,8 +39,6 @@ from exdbsql.schema.model.access import INITIAL_ACCESS
 from exdbsql.schema.model.admissions import NO_CLUSTER, Admission
 from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.model.system_tables import LARGE_OBJECTS
 from exdbsql.schema.versioning.overrides import Overrides, overriding, running_startup_schema
 from exdbsql.session.session import Session
@@ -137,17 +134,12 @@ def _has_styled_dates(ddl: str) -> bool:
     try:
         for text, _ in split_statements(ddl):
             for statement in parse_ddl(text, dictionary.all_types):
-                if with_new_texts(statement, dictionary, _with_iso_dates) != statement:
+                if with_new_texts(statement, dictionary, with_iso_dates) != statement:
                     return True
                 dictionary = dictionary.with_ddl(statement)
     except Error:
         return True
     return False
-
-
-def _with_iso_dates(new: StoredText, dictionary: Dictionary) -> str:
-    bound = BoundDefinition(new, dictionary, Names(dictionary))
-    return bound.edited(date_edits(bound))
 
 
 def _restarted_sequences(ddl: str) -> Seed | None:

@@ -3,16 +3,17 @@
 The statement has not run, and may be invalid. Such a dictionary therefore has only a draft of the object that it defines.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any, cast
 
 from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, AlterAction, SetDefault, SetType
+from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, AlterAction, DropColumn, SetDefault, SetType
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.policies import Policy
-from exdbsql.schema.model.stored_texts import StoredText, texts_of, with_texts
+from exdbsql.schema.model.stored_texts import StoredText, with_texts
 from exdbsql.schema.model.table import Check, IndexDef, Table, View
 from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.types.domain_types import Domain, DomainCheck
 
 Rewrite = Callable[[StoredText, Dictionary], str]
 
@@ -21,6 +22,8 @@ def with_new_texts(statement: ddl.DdlStatement, known: Dictionary, rewrite: Rewr
     """The statement with each of these texts rewritten."""
     texts = _Texts(known, rewrite)
     match statement:
+        case ddl.CreateTable(Table(name=name), if_not_exists=True) if name in known.relation_names():
+            return statement
         case ddl.CreatePartition(table) if statement.parent in known.tables:
             draft = replace(table, columns=known.tables[statement.parent].columns)
             texts = texts.beside(draft)
@@ -45,12 +48,11 @@ def with_new_texts(statement: ddl.DdlStatement, known: Dictionary, rewrite: Rewr
             return replace(statement, view=texts.entry("views", view))
         case ddl.CreateIndex(index):
             return replace(statement, index=texts.entry("indexes", index))
-        case ddl.CreateDomain(domain):
-            return replace(statement, type=texts.entry("types", domain))
-        case ddl.AlterDomain(old, new):
-            kept = {one.text for one in texts_of("types", old)}
-            domain = with_texts("types", new, lambda one: one.text if one.text in kept else rewrite(one, known))
-            return replace(statement, new=domain)
+        case ddl.CreateDomain(Domain() as domain, sets_default):
+            return replace(statement, type=texts.domain(domain, sets_default, domain.checks))
+        case ddl.AlterDomain(old, new, sets_default):
+            added = set(new.checks).difference(old.checks) if len(new.checks) > len(old.checks) else ()
+            return replace(statement, new=texts.domain(new, sets_default, added))
         case ddl.CreateRoutine(routine):
             return replace(statement, routine=texts.entry("routines", (routine,))[0])
         case ddl.CreateTrigger(trigger):
@@ -63,7 +65,8 @@ def with_new_texts(statement: ddl.DdlStatement, known: Dictionary, rewrite: Rewr
 
 
 def _with_new_columns(table: Table, actions: tuple[AlterAction, ...]) -> Table:
-    columns = {one.name: one for one in table.columns}
+    dropped = {one.name for one in actions if isinstance(one, DropColumn)}
+    columns = {one.name: one for one in table.columns if one.name not in dropped}
     for action in actions:
         if isinstance(action, AddColumn) and not (action.if_not_exists and action.column.name in columns):
             columns[action.column.name] = action.column
@@ -87,8 +90,16 @@ class _Texts:
     def entry(self, part: str, value: Any) -> Any:
         return with_texts(part, value, lambda one: self._rewrite(one, self._known))
 
+    def domain(self, domain: Domain, sets_default: bool, added: Iterable[DomainCheck]) -> Any:
+        written = {check.name for check in added} | ({""} if sets_default else set())
+        return with_texts(
+            "types", domain, lambda one: self._rewrite(one, self._known) if one.member in written else one.text
+        )
+
     def action(self, action: AlterAction, table: Table | View) -> AlterAction:
         match action:
+            case AddColumn(column, if_not_exists=True) if column not in table.columns:  # The draft has the older one.
+                return action
             case AddColumn(column, constraints):
                 default = self.text(column.default, "default", table, column.name)
                 generated = self.text(column.generated, "generated", table, column.name)

@@ -7,7 +7,7 @@ from exdbsql.schema.errors import ConflictError, NotSupportedError, ProgrammingE
 from exdbsql.schema.lexer.identifiers import check_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.object_errors import undefined_type, wrong_kind
-from exdbsql.schema.model.references import referenced_types
+from exdbsql.schema.model.references import referenced_relations, referenced_types
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.model.search_path import find_type
@@ -121,7 +121,9 @@ def other_types(dictionary: Dictionary, domain: SqlType) -> list[SqlType]:
 
 
 def require_only_enums(dictionary: Dictionary, domain: SqlType) -> None:
-    """Other kinds of types could come to contain the domain itself (0A000)."""
+    """Relations and other kinds of types could come to contain the domain itself (0A000)."""
+    if any(referenced_relations(one.text) for one in texts_of("types", domain)):
+        raise NotSupportedError("a sequence or another relation in the definition of a domain is not supported")
     for one in other_types(dictionary, domain):
         if not one.is_enum:
             hint = "A domain can name enum types, and the types that its base contains."

@@ -18,7 +18,6 @@ from exdbsql.schema.model.expressions import (
     default_expression,
 )
 from exdbsql.schema.model.object_errors import undefined_type
-from exdbsql.schema.model.references import referenced_relations
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
@@ -34,16 +33,17 @@ def read_create_domain(reader: UtilityReader) -> CreateDomain:
     domain = Domain(name, base=base, parent=parent)
     if parent is not None:
         domain = replace(domain, default=parent.default, collation=parent.collation)
+    sets_default = False
     while reader.key != END:
         if reader.accept("default"):
-            domain = _with_default(reader, domain)
+            domain, sets_default = _with_default(reader, domain), True
         elif reader.next_is("collate"):
             collation = read_collation(reader, base)
             is_inert = collation in CODE_POINT_COLLATIONS and domain.collation is None
             domain = domain if is_inert else replace(domain, collation=collation)
         else:
             domain = _with_constraint(reader, domain)
-    return CreateDomain(domain)
+    return CreateDomain(domain, sets_default)
 
 
 def read_alter_domain(reader: UtilityReader) -> AlterDomain | AlterType:
@@ -55,14 +55,14 @@ def read_alter_domain(reader: UtilityReader) -> AlterDomain | AlterType:
         domain = require_domain(found.name, {found.name: found})
     if reader.accept("rename", "to"):
         return AlterType(domain.name, RenameType(reader.name("a domain name")))
+    if reader.accept("set", "default"):
+        return AlterDomain(domain, _with_default(reader, domain), sets_default=True)
     return AlterDomain(domain, _altered(reader, domain))
 
 
 def _altered(reader: UtilityReader, domain: Domain) -> Domain:
     if reader.accept("add"):
         return _with_constraint(reader, domain)
-    if reader.accept("set", "default"):
-        return _with_default(reader, domain)
     if reader.accept("drop", "default"):
         return replace(domain, default=None)
     for word in ("set", "drop"):
@@ -89,7 +89,7 @@ def _altered(reader: UtilityReader, domain: Domain) -> Domain:
 
 def _with_default(reader: UtilityReader, domain: Domain) -> Domain:
     default = reader.parsed(skip_expression(reader), default_expression, domain.base)
-    return replace(domain, default=default and _independent(reader, default))
+    return replace(domain, default=default)
 
 
 def _with_constraint(reader: UtilityReader, domain: Domain) -> Domain:
@@ -100,14 +100,8 @@ def _with_constraint(reader: UtilityReader, domain: Domain) -> Domain:
         return domain
     reader.expect_one_of("check", expected="CHECK or NOT NULL")
     expression = reader.parsed(reader.inside_parentheses(), check_expression, "", (VALUE,))
-    check = DomainCheck(name, _independent(reader, expression), not reader.accept("not", "valid"))
+    check = DomainCheck(name, expression, not reader.accept("not", "valid"))
     return replace(domain, checks=tuple(sorted((*domain.checks, check))))
-
-
-def _independent(reader: UtilityReader, expression: str) -> str:
-    if referenced_relations(expression):
-        raise reader.unsupported("a sequence or another relation in the definition of a domain")
-    return expression
 
 
 def _read_new_name(reader: UtilityReader, domain: Domain) -> str:

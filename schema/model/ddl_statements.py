@@ -136,7 +136,9 @@ class CreateType(Statement):
 
 @lazy_dataclass(frozen=True)
 class CreateDomain(CreateType):
-    """``CREATE DOMAIN``."""
+    """``CREATE DOMAIN``. Without `sets_default`, it has the default of its parent."""
+
+    sets_default: bool = field(default=False, compare=False, repr=False)
 
 
 @lazy_dataclass(frozen=True)
@@ -145,6 +147,7 @@ class AlterDomain(Statement):
 
     old: Domain
     new: Domain
+    sets_default: bool = field(default=False, compare=False, repr=False)
 
 
 @lazy_dataclass(frozen=True)

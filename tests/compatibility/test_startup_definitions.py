@@ -61,8 +61,23 @@ INDIRECT = """
     ALTER TYPE size ADD ATTRIBUTE d int;
 """
 
+STRINGS = """
+    CREATE TABLE t (at timestamptz DEFAULT '2020-01-01' CHECK (at > '2019-01-01'));
+    CREATE INDEX ON t (at) WHERE at > '2020-01-01';
+    CREATE DOMAIN moment AS timestamptz DEFAULT '2020-01-01' CHECK (VALUE > '2019-01-01');
+    CREATE VIEW v AS SELECT at, regclass 't' AS a, ('t')::regclass AS b FROM t;
+    SET TIME ZONE 'America/New_York';
+    CREATE TABLE u (LIKE t INCLUDING ALL, r regclass DEFAULT 't', d date DEFAULT '01/02/2020');
+    ALTER VIEW v ALTER at SET DEFAULT '2020-01-01';
+    CREATE DOMAIN child AS moment;
+    ALTER DOMAIN moment SET DEFAULT '2020-01-01';
+    ALTER DOMAIN moment ADD CHECK (VALUE > '2019-01-01');
+"""
 
-@pytest.mark.parametrize("schema", [SCHEMA, MIGRATIONS, INDIRECT], ids=["types", "migrations", "indirect"])
+
+@pytest.mark.parametrize(
+    "schema", [SCHEMA, MIGRATIONS, INDIRECT, STRINGS], ids=["types", "migrations", "indirect", "strings"]
+)
 def test_later_corrections_change_no_definition(schema):
     code = "exdbsql.init_runtime(); print(exdbsql.load_dictionary(sys.argv[1]).to_sql(), end='')"
     former = released.run(code, schema, commit=released.LEVEL_3_COMMIT)

@@ -58,6 +58,8 @@ def bind_text(stored: StoredText, dictionary: Dictionary, log: NameLog) -> list[
     for parsed in statements:
         context = _context(parsed, dictionary, stored.owner if stored.place == "body" else None)
         context.name_log = log
+        if log.author and (registered := log.author.functions):
+            context.functions, context.aggregates = registered.functions, registered.aggregates
         if stored.place in ("query", "body"):
             bound_parts(parsed.tree, context)
         else:

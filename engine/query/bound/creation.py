@@ -7,13 +7,13 @@
 """
 
 from collections.abc import Container, Iterator
-from functools import partial
 from typing import Final
 
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.literals import date_edits, may_depend_on_session, name_edits
 from exdbsql.engine.query.bound.printer import dotted
 from exdbsql.engine.query.parser.nesting import deeply
+from exdbsql.engine.query.semantics.name_log import Author
 from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.binder import call_name
 from exdbsql.schema.bound.new_texts import with_new_texts
@@ -36,7 +36,7 @@ from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.operators import OTHER
 from exdbsql.schema.syntax.spans import Span, operand_start, operator_site
-from exdbsql.schema.versioning.overrides import overridable
+from exdbsql.schema.versioning.overrides import in_startup_schema, overridable
 
 _ATOMS: Final = (
     syntax.ColumnRef,
@@ -51,20 +51,26 @@ _CALL_ERRORS: Final = (sqlstate.FEATURE_NOT_SUPPORTED, sqlstate.AMBIGUOUS_FUNCTI
 
 
 def with_bound_definitions(
-    statement: DdlStatement, author: Names, copied: Container[tuple[str, str]] = (), *, keeps_strings: bool = False
+    statement: DdlStatement, author: Author, copied: Container[tuple[str, str]] = (), kept: Container[str] = ()
 ) -> DdlStatement:
-    """A statement of `resolved_ddl`, whose texts mean in every session what they mean to their author.
+    """The statement with texts that mean in every session what they mean to their author.
 
-    `copied` has the member's name and the text of those that come from stored definitions. The errors of dates and
-    of the choice of a routine are raised, because they depend on the author. The execution reports all others.
+    It raises the errors of dates and of the choice of a routine, which depend on the author. The execution reports
+    all others.
+
+    Args:
+        statement: a result of `resolved_ddl`.
+        author: its session.
+        copied: the member's name and the text of those that come from stored definitions.
+        kept: the strings that stay as written in a start-up schema, as in release 0.3.0: "dates" and "names".
     """
 
     def rewrite(new: StoredText, known: Dictionary) -> str:
-        if (bare_name(new.member), new.text) in copied or not _may_depend_on(author, new):
+        if (bare_name(new.member), new.text) in copied or not _may_depend_on(author.names, new):
             return new.text
-        return deeply(partial(_bound_text, new, known, author, keeps_strings))
+        return deeply(lambda: _printed(_bound(new, known, author), author.names, kept if in_startup_schema() else ()))
 
-    return with_new_texts(statement, author.dictionary, rewrite)
+    return with_new_texts(statement, author.names.dictionary, rewrite)
 
 
 def _may_depend_on(author: Names, new: StoredText) -> bool:
@@ -72,7 +78,7 @@ def _may_depend_on(author: Names, new: StoredText) -> bool:
     return bool(may_call) or may_depend_on_session(new, author)
 
 
-def _bound(new: StoredText, known: Dictionary, author: Names) -> BoundDefinition:
+def _bound(new: StoredText, known: Dictionary, author: Author) -> BoundDefinition:
     if not isinstance(new.owner, Routine):
         return BoundDefinition(new, known, author)
     routine = completed(new.owner, known)
@@ -82,16 +88,18 @@ def _bound(new: StoredText, known: Dictionary, author: Names) -> BoundDefinition
     # Unlike in PostgreSQL, a new body may call its own routine.
     others = (one for one in known.routines.get(routine.name, ()) if one.signature != routine.signature)
     known = replace(known, routines=known.routines.set(routine.name, (*others, routine)))
-    return BoundDefinition(new, known, Names(known, author.path))
+    return BoundDefinition(new, known, Author(Names(known, author.names.path)))
 
 
-def _bound_text(new: StoredText, known: Dictionary, author: Names, keeps_strings: bool) -> str:
-    bound = _bound(new, known, author)
+def _printed(bound: BoundDefinition, author: Names, kept: Container[str]) -> str:
+    new = bound.stored
     if error := bound.error:
         error.position = error.statement = None
         if error.sqlstate in _CALL_ERRORS and author.dictionary.routines:
             raise error
-    edits = _functions(bound, author) | ({} if keeps_strings else date_edits(bound) | name_edits(bound, author))
+    edits = _functions(bound, author)
+    edits |= {} if "dates" in kept else date_edits(bound)
+    edits |= {} if "names" in kept else name_edits(bound, author)
     for node in bound.nodes:  # An outer node comes first, and so does its opening parenthesis.
         for span, text in (
             _operator(bound, node) if isinstance(node, syntax.Operation) else field_call_edits(bound, node)

@@ -8,7 +8,7 @@ from typing import TypeVar, cast
 from exdbsql.engine.query.binder.definitions import selected
 from exdbsql.engine.query.bound.binding import bind_text, column_names, parsed_statements, prefix_of, row_type_of
 from exdbsql.engine.query.bound.fixed_columns import fixed_targets, joined_items
-from exdbsql.engine.query.semantics.name_log import NameLog, Referent
+from exdbsql.engine.query.semantics.name_log import Author, NameLog, Referent
 from exdbsql.engine.query.semantics.scope import Source
 from exdbsql.schema.bound.changes import Changes
 from exdbsql.schema.bound.refs import Ref, database_of, routine_ref, spelled_objects
@@ -44,7 +44,7 @@ class BoundDefinition:
         nodes: those of all its statements, parents first.
     """
 
-    def __init__(self, stored: StoredText, dictionary: Dictionary, author: Names | None = None) -> None:
+    def __init__(self, stored: StoredText, dictionary: Dictionary, author: Author | None = None) -> None:
         self.stored, self.dictionary = stored, dictionary
         self.text, self.offset = prefix_of(stored) + stored.text, len(prefix_of(stored))
         self.error: Error | None = None
@@ -55,12 +55,12 @@ class BoundDefinition:
             return bind_text(stored, dictionary, logs[-1])
 
         try:
-            statements, self.log = in_utc(bind_stored, bind), logs[-1]
+            statements, self.log = bind_stored(bind) if author else in_utc(bind_stored, bind), logs[-1]
         except Error as error:
             if isinstance(error, OperationalError):
                 raise  # A cancellation says nothing about the text.
             statements, self.error = bind_stored(parsed_statements, stored), error
-            # A new text keeps what was found before the error, so that its execution reaches the same error.
+            # A new text keeps what was found before the error, or its execution would fail at an earlier name.
             self.log = logs[0] if author else NameLog()
         self.roots = [selected(one) if self.offset else one.tree for one in statements]
         self.nodes = [node for root in self.roots for node in walk(root)]

@@ -13,14 +13,16 @@ from typing import Final
 
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.library.array_values import map_array
+from exdbsql.engine.query.semantics.name_log import Author
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.resolution import resolved_expression
 from exdbsql.schema.errors import DataError, Error
 from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES, quote_text, split_identifiers
 from exdbsql.schema.lexer.tokens import TokenKind, scan
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import Edits
 from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.syntax import nodes as syntax
@@ -40,14 +42,20 @@ def may_depend_on_session(new: StoredText, author: Names) -> bool:
 
 
 def name_edits(bound: BoundDefinition, author: Names) -> Edits:
-    """The constant for each string that names an object. `resolved_ddl` has found those that the syntax marks."""
-    marked = {one.operand.start for one in bound.all(syntax.Cast)}
-    marked.update(arg.start for one in bound.all(syntax.Call) if one.name == "nextval" for arg in one.args)
+    """The constant for each string that names an object."""
+    marked = marked_names(bound)
     return {
         (start, end): resolved_expression(f"{bound.text[start:end]}::{kind.name} ", author)
         for node, kind, (start, end) in _typed_strings(bound)
         if (kind.element or kind).is_oid_alias and start not in marked and _names_object(node.value, author)
     }
+
+
+@overridable
+def marked_names(bound: BoundDefinition) -> set[int]:
+    """The offsets of the strings whose syntax tells their type. `resolved_ddl` has resolved those that are names."""
+    marked = {one.operand.start for one in bound.all(syntax.Cast)}
+    return marked.union(arg.start for one in bound.all(syntax.Call) if one.name == "nextval" for arg in one.args)
 
 
 @overridable
@@ -61,6 +69,12 @@ def date_edits(bound: BoundDefinition) -> Edits:
         for node, kind, span in _typed_strings(bound)
         if _may_be_date(node.value, style) and (spelling := _iso_spelling(node.value, kind, style))
     }
+
+
+def with_iso_dates(new: StoredText, dictionary: Dictionary) -> str:
+    """A text with stored names after `date_edits`."""
+    bound = BoundDefinition(new, dictionary, Author(Names(dictionary, STORED_PATH)))
+    return bound.edited(date_edits(bound))
 
 
 def _typed_strings(bound: BoundDefinition) -> Iterator[tuple[syntax.String, SqlType, Span]]:

@@ -82,6 +82,7 @@ class StatementContext:
         lifted_values: the values of the text that the sample stands for.
         found_lists, used_lists: the lists that the binder has met, and those that it could extend.
         session_names: in the query of a view, the names of the session. The system catalogs show its database.
+        field_call_names: in the query of a materialized view, the names for a call ``row.f`` that a release stored.
         variables: set for a statement of a routine, which has no lifted literals and no other parameters.
         result_collations: for each output column of the query, its user-defined collation.
         called: the routine of the dictionary that each call means.
@@ -119,6 +120,7 @@ class StatementContext:
     used_lists: list[ConstantList] = field(default_factory=list)
     made: dict[str, Any] = field(default_factory=dict)
     session_names: Names | None = None
+    field_call_names: Names | None = None
     variables: VariableUses | None = None
     result_collations: dict[int, str] = field(default_factory=dict)
     called: dict[syntax.Node, Routine] = field(default_factory=dict)
@@ -165,7 +167,7 @@ class StatementContext:
     @property
     def call_names(self) -> Names:
         """The names in which functions and operators are looked up. A new definition has yet to name them exactly."""
-        return (self.name_log and self.name_log.author) or self.names
+        return self.name_log.author.names if self.name_log and self.name_log.author else self.names
 
     @property
     def catalog_names(self) -> Names:

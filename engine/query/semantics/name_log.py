@@ -18,6 +18,7 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
+    from exdbsql.engine.query.functions.user_functions import UserFunctions
     from exdbsql.engine.query.semantics.scope import Scope, Source, Visible
 
 
@@ -47,12 +48,19 @@ class Referent(NamedTuple):
         return None
 
 
+class Author(NamedTuple):
+    """The session that creates a definition. Only a materialized view can call its Python `functions`."""
+
+    names: Names
+    functions: UserFunctions | None = None
+
+
 @lazy_dataclass()
 class NameLog:
     """The meaning of nodes, by their offsets.
 
     Attributes:
-        author: for a new definition, the names of the session that creates it.
+        author: set for a new definition.
         joins: both sides of each column that a join merges.
         sources: the relation of each item of FROM, and of the target of a change.
         rows: the relation that a qualifier or a whole row names.
@@ -67,7 +75,7 @@ class NameLog:
         inserted: the width of each row or query that is inserted without a list of columns.
     """
 
-    author: Names | None = None
+    author: Author | None = None
     columns: dict[int, Referent] = field(default_factory=dict)
     stars: dict[int, list[Referent]] = field(default_factory=dict)
     joins: dict[int, list[Referent]] = field(default_factory=dict)

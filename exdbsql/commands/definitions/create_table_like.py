@@ -5,8 +5,11 @@ from functools import partial
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.engine.query.bound.creation import with_bound_definitions
+from exdbsql.engine.query.bound.literals import with_iso_dates
+from exdbsql.engine.query.semantics.name_log import Author
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
+from exdbsql.schema.bound.new_texts import with_new_texts
 from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.ddl.like import plain_statements
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -18,6 +21,7 @@ from exdbsql.schema.model.stored_texts import texts_of
 from exdbsql.schema.model.table import Column, Table, TableKind
 from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.sql_types import TEXT, SqlType
+from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
 def create_table_like(session: CommandSession, database: CommandDatabase, statement: CreateTableLike) -> None:
@@ -64,13 +68,20 @@ def _create(
         return
     # The session of an old snapshot may know a table without its newer NOT NULL constraints.
     sources = {name: (one.id and transaction.dictionary.table_by_id(one.id)) or one for name, one in sources.items()}
-    copied = {(bare_name(one.member), one.text) for table in sources.values() for one in texts_of("tables", table)}
+    copied = {
+        (bare_name(one.member), one.text)
+        for clause in statement.clauses
+        for one in texts_of("tables", sources[clause.source])
+        if one.place != "check" or "constraints" in clause.included
+    }
     mark = transaction.savepoint()
     try:
         for text in plain_statements(statement, sources, transaction.dictionary, lambda: transaction.dictionary):
             (made,) = parse_ddl(text, transaction.dictionary.all_types)
             if isinstance(made, CreateTable):
-                made = with_bound_definitions(made, session.names, copied)
+                made = with_bound_definitions(made, Author(session.names), copied, kept=("dates", "names"))
+            if in_startup_schema():  # Release 0.3.0 also read the copied dates under the session's settings.
+                made = with_new_texts(made, transaction.dictionary, with_iso_dates)
             transaction.execute_ddl(replace(made, role=session.settings.current_user))
     except BaseException:
         transaction.rollback_to(mark)

@@ -15,6 +15,7 @@ from exdbsql.engine.query.catalog.view_text import column_positions
 from exdbsql.engine.query.functions.conversions import is_padded, unpadded_rows
 from exdbsql.engine.query.functions.output_forms import with_names_of_oids
 from exdbsql.engine.query.prepared import ResultColumn
+from exdbsql.engine.query.semantics.name_log import Author
 from exdbsql.engine.txn.large.pending_rows import PendingRows
 from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.engine.txn.transaction import Transaction
@@ -90,8 +91,9 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
     view = f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {query}"
     (made,) = parse_ddl(resolved_ddl(view, session.names)[0], session.dictionary.all_types)
     style = date_style.current.get()
-    # REFRESH reads the constants in its own zone, so they need an offset even in UTC. Release 0.3.0 kept all strings.
-    bind = partial(with_bound_definitions, made, session.names, keeps_strings=in_startup_schema())
+    # REFRESH reads the constants in its own zone, so they need an offset even in UTC.
+    author = Author(session.names, session.coordination.database.statements.user_functions)
+    bind = partial(with_bound_definitions, made, author, kept=("dates", "names"))
     made = replace(style, zone=style.zone or UTC).run(bind)
     assert isinstance(made, CreateView)
     name, storage = quote_name(session.names.new(statement.name)), storage_clause(statement.storage)

@@ -30,6 +30,7 @@ from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.prepare import Bound, Planner
 from exdbsql.engine.query.runtime.spilling.row_file import buffered
 from exdbsql.engine.query.runtime.spilling.work_area import work_area
+from exdbsql.engine.query.semantics.name_log import Author
 from exdbsql.engine.query.semantics.parameter_types import (
     NeedsTypedPlan,
     ParameterTypes,
@@ -289,7 +290,7 @@ def _column_info(column: Any) -> ColumnInfo:
 
 @lazy_dataclass(frozen=True)
 class DdlText:
-    """A statement that changes the dictionary, and its text with resolved names."""
+    """A statement that changes the dictionary, and its text with the stored names of relations and types."""
 
     text: str
     statement: DdlStatement
@@ -534,4 +535,4 @@ def _read_ddl(sql: str, dictionary: Dictionary, path: SearchPath) -> DdlText:
             hint="execute each statement separately",
             statement=sql,
         )
-    return DdlText(sql, with_bound_definitions(statements[0], names))
+    return DdlText(sql, with_bound_definitions(statements[0], Author(names)))

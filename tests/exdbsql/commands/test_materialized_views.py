@@ -136,3 +136,14 @@ def test_only_the_owner_can_run_the_stored_query():
         con.execute("SET ROLE reader")
         with pytest.raises(exdbsql.ProgrammingError, match="must be owner"):
             con.execute("TABLE pg_query_of.m")
+
+
+def test_a_refresh_calls_python_functions_and_keeps_the_dates_beside_them():
+    with closing(exdbsql.connect()) as con:
+        con.autocommit = True
+        con.create_function("twice", ["integer"], "integer", lambda n: 2 * n)
+        con.execute("SET datestyle = dmy")
+        con.execute("CREATE MATERIALIZED VIEW m AS SELECT twice(2), date '02/01/2020'::text")
+        con.execute("RESET datestyle")
+        con.execute("REFRESH MATERIALIZED VIEW m")
+        assert con.execute("TABLE m").fetchall() == [(4, "2020-01-02")]

@@ -166,6 +166,8 @@ def or_function(binder: ExpressionBinder, node: syntax.Node, bind_field: Callabl
         return bind_field()
     except ProgrammingError as error:
         is_missing = error.sqlstate in (sqlstate.UNDEFINED_COLUMN, sqlstate.WRONG_OBJECT_TYPE)
+        if is_missing and context.field_call_names and (found := context.field_call_names.routines((call.name,))):
+            call = replace(call, name=next((one.name for one in found if one.takes(1)), call.name))
         if is_missing and routine_lookup.visible_routines(context.call_names, None, call.name):
             with suppress(ProgrammingError):
                 value = bind(binder, call)

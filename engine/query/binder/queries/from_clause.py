@@ -113,14 +113,14 @@ class FromBinder:
         return self._stored_table(alias, rel, node) if view is None else self.view(view, alias, rel, node)
 
     def _materialized_query(self, node: syntax.TableRef, alias: str, rel: int) -> Plan:
-        """It is bound in the session's zone, because the constants that releases stored have no offsets."""
+        """The plan of a materialized view's stored query. Only its owner may run it."""
         context, name = self.context, node.parts[-1]
         view, path = context.dictionary.tables.get(name), context.names.path
         if view is None or view.query is None or path.is_stored or not context.names.in_database(name):
             raise context.error(node, f'materialized view "{name}" does not exist', sqlstate.UNDEFINED_TABLE)
         note_names(ALL_NAMES)  # The plan also depends on the owner.
         context.dictionary.access.require_owner(path.user, ObjectKey("table", name))
-        inner, plan = bind_stored(self.queries.bind_in_session_zone, view.query, rel, None, "")
+        inner, plan = bind_stored(self.queries.bind_materialized, view.query)
         context.adopt(inner)
         self.add(node, alias, rel, self._result_columns(rel, plan, None))
         return Derived(rel, plan, alias, len(output_columns(plan)))

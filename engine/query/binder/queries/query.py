@@ -75,16 +75,22 @@ class QueryBinder:
         self, query: str, rel: int, inherited: InheritedClause | None = None, role: str = ""
     ) -> tuple[StatementContext, Plan]:
         """The plan of a view's query, whose literals are constants, with relation numbers above `rel`."""
-        return in_utc(lambda: bind_stored(self.bind_in_session_zone, query, rel, inherited, role))
+        return in_utc(lambda: bind_stored(self._bind_text, query, rel, inherited, role))
 
-    def bind_in_session_zone(
+    def _bind_text(
         self, query: str, rel: int, inherited: InheritedClause | None, role: str
     ) -> tuple[StatementContext, Plan]:
-        """Like `bind_text`, in the time zone and under the rules that are in force."""
         tree = parse_query(query)
         inner = self.context.for_stored_text(query, tree, role)
         inner.next_rel = max(rel, inner.next_rel)
         return inner, settle(inner, QueryBinder(inner).bind(tree, None, inherited))
+
+    def bind_materialized(self, query: str) -> tuple[StatementContext, Plan]:
+        """Like `bind_text`, with the session's Python functions and time zone. Releases stored no offsets here."""
+        tree, outer = parse_query(query), self.context
+        inner = outer.for_stored_text(query, tree, "")
+        inner.functions, inner.aggregates, inner.field_call_names = outer.functions, outer.aggregates, outer.names
+        return inner, settle(inner, QueryBinder(inner).bind(tree, None))
 
     def _set_operation(self, node: syntax.SetOperation, parent: Scope | None) -> Plan:
         left, right = self.bind(node.left, parent), self.bind(node.right, parent)
