@@ -125,3 +125,20 @@ def test_a_running_chain_confines_its_sites(tmp_path):
             for name in outdated:
                 shutil.copy(former / name, mixed)
             assert bool(subprocess.run([*discover[:-1], mixed / "node.toml"], check=False).returncode) == bool(outdated)
+
+
+@pytest.mark.soak
+def test_the_start_up_schema_of_a_restored_hub_admits_no_site(tmp_path):
+    with Chain(tmp_path, "--sites=north", "--confined") as chain:
+        hub, site = chain.node_folders[0], chain.node_folders[1]
+        subprocess.run([EXDBSQL, "backup", f"exdb://{chain.admin(0)}@{chain.address(0)}/", tmp_path / "b"], check=True)
+        chain.run(0, "ALTER CLUSTER REMOVE NODE 1")
+        chain.wait_for(1, lambda: "site 1 has been removed" in chain.log(1))
+        for node, folder in enumerate((hub, site)):
+            chain.terminate(node)
+            shutil.rmtree(folder / "state")
+        subprocess.run([EXDBSQL, "restore", tmp_path / "b", "-c", hub / "node.toml"], check=True)
+        chain.start(0)
+        chain.wait_ready(0)
+        chain.start(1)
+        chain.wait_for(1, lambda: "site 1 is suspended" in chain.log(1))
