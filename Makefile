@@ -5,12 +5,10 @@ BIN := $(VENV)/bin
 INSTALLED := $(VENV)/.installed
 # The cluster tests often wait for timers, so two cores can serve three test processes.
 WORKERS ?= 3
-# These tests start real nodes, so they run in `make test-slow`.
-PROCESS_TESTS := tests/cluster/host tests/compatibility tests/e2e
 # The tests run earlier releases, which need these versions (tests/released.py).
 RELEASED_LIBRARIES := 'sqlglot>=30.29,<30.32' snowballstemmer==2.2.0
 # setuptools warns that a local folder can hide an editable install. Here both are the same folder.
-PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --quiet --disable-pip-version-check
+PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --quiet --no-compile --disable-pip-version-check
 
 # The demo and the tests start hundreds of processes. Cache their bytecode outside the source tree, even if the
 # environment disables the cache.
@@ -22,7 +20,7 @@ export PYTHONPYCACHEPREFIX := $(abspath $(VENV))/pycache
 help:
 	@echo "make demo           start three nodes and show SQL, replication, SCATTER and GATHER"
 	@echo "make check          run lint, type checks, import contracts and a subset of the tests"
-	@echo "make test           run lint, type checks, import contracts and all tests except the slow and soak tests"
+	@echo "make test           run lint, type checks, import contracts and all tests except the slow, system and soak tests"
 	@echo "make test-slow      run the tests that are too slow for make test; CI runs them too"
 	@echo "make test-disk      SQL cases, differential tests, schedules and crash tests with every table on disk"
 	@echo "make test-matrix    compare all operators and type pairs with the PostgreSQL in EXDBSQL_POSTGRESQL"
@@ -83,11 +81,10 @@ layers: $(INSTALLED)
 
 unit: $(INSTALLED)
 	@test -n "$$EXDBSQL_POSTGRESQL" || echo "EXDBSQL_POSTGRESQL is not set: tests that need that server are skipped"
-	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "not slow" $(PROCESS_TESTS:%=--ignore %)
+	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "not slow and not system"
 
 test-slow: $(INSTALLED)
-	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m slow $(PROCESS_TESTS:%=--ignore %)
-	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal $(PROCESS_TESTS)
+	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "slow or system" --durations 40
 
 test-disk: $(INSTALLED)
 	EXDBSQL_TEST_STORAGE=disk $(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "not slow" \
@@ -98,7 +95,7 @@ test-matrix: $(INSTALLED)
 	EXDBSQL_MATRIX=all $(BIN)/python -m pytest -q tests/differential/test_coercion_matrix.py
 
 test-threads: $(INSTALLED)
-	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m threads
+	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m threads $$(grep -rl --include='test_*.py' mark.threads tests)
 
 CLIENTS := $(abspath $(VENV))/clients
 
@@ -131,6 +128,7 @@ compiled test-compiled:
 
 soak: $(INSTALLED)
 	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m "slow or soak"
+	test -z "$$EXDBSQL_POSTGRESQL" || $(MAKE) test-matrix
 	$(BIN)/python -m tests.soak
 
 bench: $(INSTALLED)

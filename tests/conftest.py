@@ -34,6 +34,18 @@ import loopback
 # These tests need other programs, and run only if the command line names them.
 collect_ignore = ["clients", "integrations"]
 
+SYSTEM_TESTS = (
+    "tests/cluster/host/",
+    "tests/compatibility/",
+    "tests/definitions/",
+    "tests/disk_faults/",
+    "tests/e2e/",
+    "tests/exdbsql/replication/",
+    "tests/isolation/",
+    "tests/schedules/",
+    "tests/shell/",
+)
+
 # A shell has its background jobs ignore Ctrl-C, and the programs that they start inherit that; the tests press it.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
@@ -106,6 +118,11 @@ def _frozen_survivors() -> None:
     Freezing once is not enough, because `serve()` and some tests unfreeze everything."""
     gc.collect()
     gc.freeze()
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    if item.nodeid.startswith(SYSTEM_TESTS):
+        item.add_marker(pytest.mark.system)
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

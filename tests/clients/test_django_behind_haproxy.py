@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from balancer import balanced_cluster
 from guestbook_visitors import MANAGE, PATIENCE_S, connect, visitors
+from long_runs import soak
 
 from waiting import eventually
 
@@ -73,7 +74,7 @@ def wait_for_ddl(cluster, migration):
 @pytest.mark.parametrize(
     ("rows", "is_disk"),
     [
-        (20_000, False),
+        soak(20_000, False),
         (20_000, True),
         pytest.param(1_000_000, False, marks=pytest.mark.soak),
         pytest.param(1_000_000, True, marks=pytest.mark.soak),

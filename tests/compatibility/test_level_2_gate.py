@@ -1,11 +1,10 @@
 """Beside a node of level 2, DDL fails if that node cannot use its result. Its clients work with any definitions."""
 
-import subprocess
-
 import pytest
 import released
 
 import exdbsql
+import forked
 from exdbsql.engine.compat.level_2.clients import dictionary_for_client
 from exdbsql.engine.compat.level_2.gate import newer_forms
 from exdbsql.schema.dictionary_wire import dictionary_from_wire
@@ -141,7 +140,7 @@ def test_released_clients_and_shells(server, commit):
     script = "\\dt\n\\dv\n\\di\n\\d parent\n\\d words\n\\d typed0\n"
     script += "".join(f"SELECT * FROM sent{at};\n" for at in range(len(SENT)))
     command = [*released.python(released.CLI, commit), "shell", server]
-    done = subprocess.run(command, input=script, capture_output=True, text=True, check=False)
+    done = forked.run(command, input=script)
     assert (done.returncode, done.stderr) == (0, "")
     assert all(text in done.stdout for text in ("leaf", "view0", "words_w_idx", *SENT.values()))
 

@@ -7,6 +7,7 @@ import level_3_database as level_3
 import pytest
 import released
 import sample_database as sample
+from long_runs import soak
 
 import loopback
 
@@ -48,7 +49,7 @@ def test_released_client_with_a_current_server(cluster, commit):
 
 @pytest.mark.parametrize(
     ("commit", "is_disk"),
-    [(released.LEVEL_3_COMMIT, False), (released.LEVEL_3_COMMIT, True), (released.LEVEL_2_COMMIT, True)],
+    [soak(released.LEVEL_3_COMMIT, False), (released.LEVEL_3_COMMIT, True), (released.LEVEL_2_COMMIT, True)],
 )
 @pytest.mark.slow
 def test_rolling_upgrade(cluster, commit, is_disk):

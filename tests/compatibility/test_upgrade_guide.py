@@ -9,7 +9,9 @@ from pathlib import Path
 
 import pytest
 import released
+from long_runs import soak
 
+import forked
 from exdbsql.cluster.features import VERSION
 
 pytestmark = pytest.mark.slow
@@ -66,9 +68,7 @@ def loaded_cluster(folder, is_disk, upgraded=()):
             hosts = ",".join(cluster.address((first + step) % 3) for step in NODES)
             path = folder / f"client{first}"
             with path.open("w") as output:
-                client = subprocess.Popen(
-                    [*program, f"exdb://{hosts}/", path.name], stdin=subprocess.PIPE, stdout=output
-                )
+                client = forked.Popen([*program, f"exdb://{hosts}/", path.name], stdin=subprocess.PIPE, stdout=output)
             clients[path] = stack.enter_context(client)
             stack.callback(client.kill)
 
@@ -131,8 +131,11 @@ def is_leader(cluster, node):
     return dict(query(cluster, node, "SHOW CLUSTER"))["role"] == "leader"
 
 
-@pytest.mark.parametrize("choose", [max, min], ids=["leader-first", "leader-last"])
-@pytest.mark.parametrize("is_disk", [False, True], ids=["memory", "disk"])
+@pytest.mark.parametrize(
+    ("is_disk", "choose"),
+    [(False, min), (True, max), soak(False, max), soak(True, min)],
+    ids=["memory-leader-last", "disk-leader-first", "memory-leader-first", "disk-leader-last"],
+)
 def test_upgrade(tmp_path, is_disk, choose):
     with loaded_cluster(tmp_path, is_disk) as (cluster, wait_for_commits):
         while remaining := set(NODES) - cluster.upgraded:

@@ -177,7 +177,7 @@ def check_ordered_keys(cluster):
 @pytest.mark.parametrize(
     ("is_disk", "choose", "old_rows", "visits", "commit"),
     [
-        pytest.param(False, max, 1000, 6, released.LEVEL_3_COMMIT, marks=pytest.mark.slow, id="memory"),
+        pytest.param(False, max, 1000, 6, released.LEVEL_3_COMMIT, marks=pytest.mark.soak, id="memory"),
         pytest.param(True, min, 1000, 6, released.LEVEL_3_COMMIT, marks=pytest.mark.slow, id="disk"),
         pytest.param(True, max, 1000, 6, released.LEVEL_2_COMMIT, marks=pytest.mark.soak, id="level-2"),
         *(

@@ -1,6 +1,5 @@
 """``exdbsql import`` into tables that the other nodes of a cluster use."""
 
-import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
@@ -8,6 +7,7 @@ import psycopg
 import pytest
 
 import exdbsql
+import forked
 from exdbsql.daemon.local_cluster import LocalCluster
 from waiting import eventually
 
@@ -27,8 +27,9 @@ def run(url, sql):
 def load(url, table, *options):
     run(url, f"TABLE {table}")  # A current read waits until this node has the table.
     arguments = [sys.executable, "-m", "exdbsql", "import", "-", url, "--table", table, *options]
-    output = subprocess.check_output(arguments, input="id,note\n2,a\n3,b\n", text=True)
-    assert "Omissions" not in output
+    done = forked.run(arguments, input="id,note\n2,a\n3,b\n")
+    assert done.returncode == 0, done.stderr
+    assert "Omissions" not in done.stdout
 
 
 @pytest.mark.parametrize("kind", ["replicated", "distributed"])

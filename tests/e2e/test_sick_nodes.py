@@ -6,6 +6,7 @@ from http.client import HTTPConnection
 
 import psycopg
 import pytest
+from long_runs import soak
 from sick_nodes import NODES, SickCluster, missing
 
 from waiting import eventually
@@ -19,10 +20,6 @@ SCHEMA = """
     CREATE TABLE stored (a int PRIMARY KEY, b bigserial UNIQUE) WITH (storage = disk);
     INSERT INTO stored SELECT generate_series(1, 200)"""
 INSERT = "INSERT INTO event DEFAULT VALUES"
-
-
-def soak(*values):
-    return pytest.param(*values, marks=pytest.mark.soak)
 
 
 @pytest.fixture

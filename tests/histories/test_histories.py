@@ -18,6 +18,7 @@ from clients import set_up
 from faults import Faults
 from final_state import check, check_conflicts, final_states
 
+import forked
 from local_cluster import LocalCluster, init
 from loopback import free_ports
 
@@ -36,7 +37,7 @@ def loopback_cluster(folder: Path, nodes: int = NODES) -> Iterator[LocalCluster]
     """Configurations on loopback; the caller starts the nodes, which end with it."""
     base = free_ports(2 * nodes).start
     init(folder, nodes, base, base + nodes)
-    cluster = LocalCluster(folder)
+    cluster = LocalCluster(folder, popen=forked.Popen)
     try:
         yield cluster
     finally:
@@ -72,7 +73,7 @@ def clients_at_work(
         "definers": 1,
         "output": str(output),
     }
-    process = subprocess.Popen([sys.executable, str(HERE / "clients.py"), json.dumps(order)], stdin=subprocess.PIPE)
+    process = forked.Popen([sys.executable, str(HERE / "clients.py"), json.dumps(order)], stdin=subprocess.PIPE)
     record: dict[str, Any] = {}
     try:
         yield record

@@ -3,6 +3,7 @@
 from contextlib import closing
 
 import pytest
+from long_runs import soak
 
 from . import generator, servers
 from .runner import Comparison
@@ -19,7 +20,7 @@ def postgresql():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("target", "seeds"), [("node", [10, 11, 12]), ("cluster", [20])])
+@pytest.mark.parametrize(("target", "seeds"), [("node", [10]), soak("node", [11, 12]), ("cluster", [20])])
 def test_programs_agree_with_postgresql(postgresql, target, seeds):
     with closing(Comparison(postgresql, servers.Target(target))) as comparison:
         for seed in seeds:

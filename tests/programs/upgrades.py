@@ -12,6 +12,7 @@ from pathlib import Path
 
 import released
 
+import forked
 from exdbsql.daemon.local_cluster import NodeError
 
 from . import release_client
@@ -47,7 +48,7 @@ class Writer:
             nodes.wait_ready(0)
             target = f"exdb://{nodes.address(0)}/"
         command = [*released.python(Path(release_client.__file__).read_text(), commit), target]
-        self._client = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self._client = forked.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def run(self, statement):
         print(json.dumps(statement), file=self._client.stdin, flush=True)

@@ -8,8 +8,8 @@ each_seed = pytest.mark.parametrize(
     "seed",
     [
         *range(1, 5),
-        *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(5, 29)),
-        *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(29, 529)),
+        *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(5, 9)),
+        *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(9, 529)),
     ],
 )
 

@@ -23,6 +23,7 @@ def test_many_seeds(first):
         LockWorld(seed).run()
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("target", "method", "result", "symptom"),
     [
@@ -69,6 +70,7 @@ def forgets_the_rest_after_a_wait(self, rest, notify, outcome):
     notify(outcome)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("target", "method", "broken"),
     [
@@ -78,7 +80,6 @@ def forgets_the_rest_after_a_wait(self, rest, notify, outcome):
         (LockTable, "_go_on", forgets_the_rest_after_a_wait),
     ],
 )
-@pytest.mark.slow
 def test_a_broken_rule_of_commits_is_detected(monkeypatch, target, method, broken):
     monkeypatch.setattr(target, method, broken)
     with pytest.raises(Violation, match="both hold|lost a conflict"):
@@ -102,6 +103,7 @@ def all_rows_include_those_of_passed_holders(self, request, holders=LockTable._h
     return [] if has_all else holders(self, request)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("method", "broken", "symptom"),
     [

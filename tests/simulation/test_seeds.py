@@ -4,6 +4,7 @@ A seed's life changes whenever the simulator does, so what a seed has found is k
 """
 
 import pytest
+from long_runs import soak_after
 
 from exdbsim import broken
 from exdbsim.definition_machine import DefinitionMachine
@@ -22,7 +23,7 @@ DEFINITION_BLOCKS = 2
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("block", [*range(4), *(pytest.param(n, marks=pytest.mark.slow) for n in range(4, BLOCKS))])
+@pytest.mark.parametrize("block", soak_after(4, range(BLOCKS)))
 def test_seeds_hold(block: int) -> None:
     """Safety at every step of every seed; for the gentle ones, everything done and everyone equal at the end."""
     for seed in range(block * SEEDS_PER_BLOCK, (block + 1) * SEEDS_PER_BLOCK):
@@ -30,7 +31,7 @@ def test_seeds_hold(block: int) -> None:
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("block", range(ENGINE_BLOCKS))
+@pytest.mark.parametrize("block", soak_after(2, range(ENGINE_BLOCKS)))
 def test_the_database_holds(block: int) -> None:
     """The same lives with the real engine as the state machine."""
     for seed in range(block * ENGINE_SEEDS_PER_BLOCK, (block + 1) * ENGINE_SEEDS_PER_BLOCK):

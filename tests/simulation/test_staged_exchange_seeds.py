@@ -1,6 +1,7 @@
 """Exchanges in many steps stay atomic when the origin, a peer or the leader is killed in any phase."""
 
 import pytest
+from long_runs import soak
 
 from exdbsim.runs import first_broken, run_kind
 from exdbsim.staged_exchanges import KILLS, ROUND
@@ -14,7 +15,10 @@ def test_exchanges_in_steps_are_atomic(kind):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "command", "phase", "role"),
-    [*(("staged-durable", *kill) for kill in KILLS), *(("staged", *kill) for kill in KILLS if kill[1] != "logging")],
+    [
+        *(("staged-durable", *kill) for kill in KILLS),
+        *(soak("staged", *kill) for kill in KILLS if kill[1] != "logging"),
+    ],
 )
 def test_a_node_is_killed(kind, command, phase, role):
     kill = command, phase, role
@@ -22,7 +26,7 @@ def test_a_node_is_killed(kind, command, phase, role):
     assert any(kill in run_kind(seed, kind).kills for seed in seeds)
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("bug", "first", "says"),
     [

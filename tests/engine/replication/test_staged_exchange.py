@@ -5,6 +5,7 @@ import shutil
 from contextlib import closing, suppress
 
 import pytest
+from long_runs import soak_after
 
 import exdbsql
 from exdbsql.engine.placement import settings
@@ -120,7 +121,7 @@ def test_all_tables_change_in_one_step_while_others_commit(pair):
     target.assert_clean()
 
 
-@pytest.mark.parametrize("seed", [0, 1, 2, *(pytest.param(n, marks=pytest.mark.slow) for n in range(3, 25))])
+@pytest.mark.parametrize("seed", soak_after(4, range(25)))
 def test_constraints_hold_in_every_snapshot(pair, seed):
     source, target = pair
     change_much(source)

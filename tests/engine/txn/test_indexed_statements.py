@@ -5,6 +5,7 @@ from contextlib import closing
 from random import Random
 
 import pytest
+from long_runs import soak_after
 
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
@@ -64,7 +65,7 @@ CHANGES = [
 ]
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(n, marks=pytest.mark.slow) for n in range(1, 24))])
+@pytest.mark.parametrize("seed", soak_after(4, range(24)))
 def test_answers_equal_those_of_sqlite(monkeypatch, seed):
     monkeypatch.setattr(sorted_set, "BLOCK_ENTRIES", 4)
     monkeypatch.setattr(grouped_entries, "SMALL_GROUP", 6)

@@ -5,6 +5,7 @@ import re
 from contextlib import ExitStack, suppress
 
 import pytest
+from long_runs import soak_after
 
 import exdbsql
 from exdbsql.database.database import Database
@@ -124,7 +125,8 @@ def outcome(con, sql):
         return error.sqlstate, error.message
 
 
-@pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 20))])
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", soak_after(2, range(20)))
 def test_cached_plans_agree_with_fresh_ones(seed):
     with ExitStack() as stack:
         databases = [stack.enter_context(Database(name, Engine(exdbsql.Dictionary()))) for name in ("cached", "fresh")]

@@ -3,6 +3,7 @@
 import random
 
 import pytest
+from long_runs import soak_after
 
 import exdbsql as exdb
 from exdbsql.schema.threads.steps import run_steps
@@ -17,11 +18,7 @@ def cluster(nodes, log, tmp_path):
     return Cluster(nodes, log, tmp_path)
 
 
-SEEDS = [
-    *range(4),
-    *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(4, 24)),
-    *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(24, 300)),
-]
+SEEDS = soak_after(4, range(300))
 
 
 @pytest.mark.parametrize("seed", SEEDS)

@@ -6,6 +6,7 @@ from decimal import Decimal
 from random import Random
 
 import pytest
+from long_runs import soak
 
 from exdbsql import load_dictionary
 from exdbsql.database.database import Database
@@ -112,9 +113,7 @@ def history(seed, steps):
                 yield [outcome(session, f"SELECT * FROM {table}") for table in TABLES]
 
 
-@pytest.mark.parametrize(
-    ("seed", "steps"), [(0, 1500), *(pytest.param(seed, 6000, marks=pytest.mark.slow) for seed in range(1, 5))]
-)
+@pytest.mark.parametrize(("seed", "steps"), [(0, 1500), *(soak(seed, 6000) for seed in range(1, 5))])
 @pytest.mark.slow
 def test_two_sessions(seed, steps, monkeypatch):
     fast = list(history(seed, steps))

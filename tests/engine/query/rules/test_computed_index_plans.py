@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+from long_runs import soak_after
 
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
@@ -71,7 +72,7 @@ def both(con: Connection, sql: str, *, ordered: bool) -> list[Any]:
     return found[0]
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", soak_after(2, range(4)))
 @pytest.mark.slow
 def test_queries_give_the_same_with_and_without_them(con: Connection, seed: int) -> None:
     chosen = random.Random(seed)

@@ -3,6 +3,7 @@
 import random
 
 import pytest
+from long_runs import soak_after
 
 import exdbsql
 from exdbsql.engine.query.rules.access import access_paths, index_paths
@@ -120,7 +121,8 @@ def compare(seed, monkeypatch, queries):
             assert found == wanted if "ORDER" in sql else sorted(found) == sorted(wanted), sql
 
 
-@pytest.mark.parametrize("seed", [0, 1, 2, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 9))])
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", soak_after(3, range(9)))
 def test_paths_find_the_rows_of_a_full_scan(seed, monkeypatch):
     compare(seed, monkeypatch, 50)
 
