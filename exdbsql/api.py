@@ -401,6 +401,7 @@ def join_cluster(
         synchronised=synchronised,
         diverged=replication.diverged,
         confinement=SiteCommands(engine, lambda: replication.log.stages.by_id.copy().values()),
+        has_little_memory=engine.placement.has_little_memory,
         definitions=lambda: packed_definitions(engine),
         first_command=None if seed is None else lambda: seed.pending_command(engine, node.status().cluster),
         restored=None if staged is None else staged.replicated_state(params),

@@ -25,6 +25,7 @@ class HostedMachine(CountedMachine):
         diverged: called when the state must no longer be served.
         definitions: encodes the current definitions.
         confinement: the rules for confined sites.
+        has_little_memory: whether the log must stay short.
         storage_state: tells whether the files of the state are healthy, full or damaged.
         repairs_itself: tells whether the damaged files are being replaced without a snapshot.
     """
@@ -37,6 +38,7 @@ class HostedMachine(CountedMachine):
     diverged: Callable[[], None] = staticmethod(lambda: None)
     definitions: Callable[[], bytes] = staticmethod(lambda: b"")
     confinement = Confinement()
+    has_little_memory = False
 
     def apply(self, index: int, origin: Origin, command: bytes) -> object:
         """Apply one committed command."""

@@ -100,6 +100,7 @@ class ClusterNode:
         diverged: called when the replicated state must not be served until the next call of `synchronised`.
         definitions: encodes the current definitions for a node of another cluster that wants to join.
         confinement: the rules for confined sites.
+        has_little_memory: whether the log must stay short.
         first_command: gives a command that must be applied before the node is ready, or None once it has been. Several
             nodes may propose theirs, so the state machine must reject all but the first.
         restored: the state from a backup with which an in-memory node starts.
@@ -134,6 +135,7 @@ class ClusterNode:
         diverged: Callable[[], None] = lambda: None,
         definitions: Callable[[], bytes] = bytes,
         confinement: Confinement | None = None,
+        has_little_memory: bool = False,
         first_command: Callable[[], bytes | None] | None = None,
         restored: Saved | None = None,
         peer_service: PeerService | None = None,
@@ -144,6 +146,7 @@ class ClusterNode:
         self._machine = HostedMachine(params.nodeId, state_machine, synchronised, first_command, sequences)
         self._machine.diverged, self._machine.definitions = diverged, definitions
         self._machine.confinement = confinement or Confinement()
+        self._machine.has_little_memory = has_little_memory
         self._runtimes = RuntimeFactory(
             params,
             self._machine,

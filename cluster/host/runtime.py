@@ -94,8 +94,8 @@ CONGESTED_BYTES: Final = 1 << 20
 BACKLOG_BYTES: Final = 1 << 30
 """The `ReplicaConfig.backlog_bytes` of a durable node, whose backlog is in files."""
 
-DURABLE_LOG_BYTES: Final = 24 << 20
-"""The `ReplicaConfig.compact_bytes` of a durable node, whose memory may be small beside its data."""
+SHORT_LOG_BYTES: Final = 24 << 20
+"""The `ReplicaConfig.compact_bytes` of a node with little memory, and of a durable one, whose data may exceed it."""
 
 FAR_S: Final = 0.0002
 """Where the network takes longer than this to the nearest node and back, in s, it is most of what a commit takes. (Loopback has 10 µs.)"""
@@ -166,8 +166,9 @@ class Runtime:
                     config,
                     new_spool=partial(FileSpool, marker_file.path.parent),
                     backlog_bytes=BACKLOG_BYTES,
-                    compact_bytes=DURABLE_LOG_BYTES,
                 )
+            if is_durable or machine.has_little_memory:
+                config = replace(config, compact_bytes=SHORT_LOG_BYTES)
             if founds is None:
                 # A new cluster would begin without the rows that the disk still has.
                 founds = left is None or not is_durable

@@ -1,26 +1,32 @@
 """Checks the foreign keys of the rows that a commit with DDL leaves alone.
 
 The table that replaces an altered one lacks the rows that the commit overwrites, so the check of a write set cannot tell
-which referenced values are lost. A scan of the children decides. `_ReplacedParents` shows when it would find nothing.
+which referenced values are lost. A scan of the children decides. `_leaves_no_orphan` shows when it would find nothing.
 It must never change an outcome, because nodes of earlier releases scan (R2).
 """
 
 from collections.abc import Callable, Iterator
-from typing import NamedTuple
 
 from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner
 from exdbsql.engine.ddl.referenced_partitions import shrunk_references
-from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.mvcc.base.batches import batches_of
-from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.foreign_key_checks import Written, orphaned_values, subject_of, validate_rows, violation_except
-from exdbsql.engine.txn.foreign_keys import Reference, Value, Waivers
-from exdbsql.engine.txn.large.early_checks import Check
+from exdbsql.engine.txn.foreign_key_checks import (
+    Written,
+    is_proven,
+    orphaned_values,
+    removal_of,
+    validate_rows,
+    violation_except,
+)
+from exdbsql.engine.txn.foreign_keys import Reference, Waivers
+from exdbsql.engine.txn.large.proofs import Check, Known
+from exdbsql.engine.txn.large.removals import Removal, all_rows
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
+from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.changes.relabelling import former_keys
 
 
@@ -89,6 +95,8 @@ def _relied_on(
     for one in schema_change.links.incoming.get(store, ()):
         if not (one.key.deferrable or any(has_changed(t.definition.id) for t in (one.child, *one.parent_stores))):
             continue
+        if is_proven(_scan_of(one), writes):
+            continue
         if change.is_emptied or (
             mapping is not None and any(mapping.sources[at].is_computed for at in one.parent_positions)
         ):
@@ -98,7 +106,7 @@ def _relied_on(
             if replaced is None:
                 if any(old.newest(key) is not None for key in former_keys(old.definition, store.definition, writes)):
                     yield one
-            elif not replaced.leave_no_orphan(writes):
+            elif not _leaves_no_orphan(replaced):
                 yield one
 
 
@@ -109,81 +117,42 @@ def may_remove_parents(reference: Reference, writes: Writes) -> bool:
     return bool(writes.deletions) if type(writes) is SpilledWrites else None in writes.values()
 
 
-class _ReplacedParents(NamedTuple):
-    """The rows of `old` that a commit overwrites, for a valid foreign key that its DDL keeps.
-
-    Attributes:
-        convert: gives such a row the new columns.
-        children: the commit's writes to the referencing table, or None if only a scan can find its orphans.
-    """
-
-    reference: Reference
-    old: StoredTable
-    convert: Callable[[Row], Row]
-    children: Writes | None
-
-    @property
-    def subject(self) -> tuple[object, ...]:
-        return "replaced", self.reference.parent.name, *subject_of(self.reference)
-
-    def leave_no_orphan(self, writes: Writes) -> bool:
-        if not may_remove_parents(self.reference, writes):
-            return True
-        is_proven = type(writes) is SpilledWrites and writes.is_proven(self.subject)
-        return is_proven or all(self._are_unused(self._lost(batch)) for batch in batches_of(writes))
-
-    def _lost(self, batch: Writes) -> dict[Value, None]:
-        read, lost = self.reference.parent_value, dict[Value, None]()
-        for key, row in batch.items():
-            if (before := self.old.newest(key)) is not None:
-                value = read(self.convert(before))
-                if row is None or read(row) != value:
-                    lost[value] = None
-        return lost
-
-    def _are_unused(self, lost: dict[Value, None]) -> bool:
-        if self.children is None or not lost:
-            return not lost
-        values = {value: None for value in lost if not self.reference.is_null(value)}
-        return all(key in self.children for _, key in self.reference.newest_children(values))
-
-    def early_check(self, lost: SpilledMap) -> Check:
-        """`leave_no_orphan` for a rehearsal. The check holds until another commit references one of the `lost` values."""
-        reference = self.reference
-
-        def accepts(batch: Writes) -> bool:
-            values = self._lost(batch)
-            lost.update(values.items())
-            return self._are_unused(values)
-
-        def tolerates(_: SpilledWrites, table: StoredTable, former: Writes) -> bool:
-            values = map(reference.child_value, filter(None, map(table.newest, former)))
-            return not any(value in lost for value in values if not reference.is_null(value))
-
-        return Check(self.subject, (reference.child, reference.parent), accepts, tolerates)
+def _leaves_no_orphan(removal: Removal) -> bool:
+    reference, children = removal.reference, removal.children
+    if not may_remove_parents(reference, removal.parents) or is_proven(removal.subject, removal.parents, children):
+        return True
+    has_index = (reference.children or reference.by_prefix) and not removal.needs_scan
+    return all(
+        has_index and all(key in children for _, key in reference.newest_children(lost))
+        for lost in filter(None, map(removal.lost, batches_of(removal.parents)))
+    )
 
 
 def _replaced_parents(
     database: SchemaOwner, resolved: ResolvedDdl, change: TableChange, reference: Reference, written: Written
-) -> _ReplacedParents | None:
-    """Return None unless the DDL keeps a valid foreign key, and copies the values of the referenced table."""
+) -> Removal | None:
+    """Return None unless the DDL keeps a valid foreign key, and copies its values and the keys of the referenced table."""
     key, child_id = reference.key, reference.child.definition.id
     old, child = database.tables_by_id[change.table_id], database.tables_by_id.get(child_id)
-    projection = None if change.mapping is None or change.has_new_keys else change.mapping.projection(old.definition)
-    if projection is None or child is None or not key.is_valid or key not in child.definition.foreign_keys:
+    if change.mapping is None or change.has_new_keys or child is None or not key.is_valid:
         return None
     of_child = next((one for one in resolved.tables if one.table_id == child_id), TableChange(child_id))
-    keeps_columns = not (of_child.has_new_references or of_child.has_new_keys) and any(
-        former.key == key
-        and former.parent is old
-        and former.child_positions == _copied_from(of_child, reference.child_positions)
-        and former.parent_positions == _copied_from(change, reference.parent_positions)
-        for former in database.links.outgoing.get(child, ())
-    )
-    # Under MATCH FULL, the scan also rejects a value that is partly NULL.
-    is_plain = reference.cast is None and reference.tree is None and not (key.match_full and reference.width > 1)
-    uses_index = keeps_columns and is_plain and (reference.children or reference.by_prefix)
-    return _ReplacedParents(reference, old, projection.convert, written.get(child_id, {}) if uses_index else None)
+    for former in database.links.incoming.get(old, ()):
+        if (
+            (former.key, former.child) == (key, child)
+            and former.parent_positions == _copied_from(change, reference.parent_positions)
+            and None not in _copied_from(change, reference.parent.definition.key_positions)
+        ):
+            subject, parents = ("replaced", *removal_of(reference)), written.get(change.table_id, {})
+            is_plain = (
+                not (of_child.has_new_references or of_child.has_new_keys)
+                and former.child_positions == _copied_from(of_child, reference.child_positions)
+                and not (key.match_full and reference.width > 1)  # The scan also rejects a value that is partly NULL.
+                and reference.cast is None
+                and reference.tree is None
+            )
+            return Removal(subject, reference, former, parents, written.get(child_id, {}), needs_scan=not is_plain)
+    return None
 
 
 def _copied_from(change: TableChange, positions: tuple[int, ...]) -> tuple[int | None, ...]:
@@ -194,12 +163,40 @@ def _copied_from(change: TableChange, positions: tuple[int, ...]) -> tuple[int |
 
 
 def early_reference_checks(
-    database: SchemaOwner, schema_change: SchemaChange, resolved: ResolvedDdl, written: Written
+    database: EngineState, schema_change: SchemaChange, resolved: ResolvedDdl, written: Written, known: Known
 ) -> Iterator[tuple[SpilledWrites, Check]]:
     """Yield the checks that keep `check_references` short, each with the writes that get its proof."""
     for change in resolved.tables:
-        if type(writes := written.get(change.table_id)) is SpilledWrites and change.table_id in database.tables_by_id:
+        if (writes := written.get(change.table_id)) and change.table_id in database.tables_by_id and not change.is_kept:
             for one in schema_change.links.incoming.get(schema_change.stores[change.table_id], ()):
                 replaced = _replaced_parents(database, resolved, change, one, written)
-                if replaced is not None and may_remove_parents(one, writes):
-                    yield writes, replaced.early_check(SpilledMap(writes.spaces))
+                if replaced is not None and not may_remove_parents(one, writes):
+                    continue
+                if replaced is not None and not replaced.needs_scan:
+                    yield from replaced.checks(database, known)
+                elif type(writes) is SpilledWrites and one.key.is_valid:
+                    yield writes, _scan_check(one, written)
+
+
+def _scan_of(reference: Reference) -> tuple[object, ...]:
+    return "scan", *removal_of(reference)
+
+
+def _scan_check(reference: Reference, written: Written) -> Check:
+    """`validate_rows` finds nothing."""
+
+    def tolerates(parents: SpilledWrites, table: StoredTable, former: Writes) -> bool:
+        newest = {key: table.newest(key) for key in former}
+        if table not in reference.parent_stores:
+            return violation_except(reference, {reference.parent.definition.id: parents}, (), newest) is None
+        read = reference.to_leaf(table).parent_value  # The altered partition has no journal, and must not change.
+        keeps_values = (not old or ((new := newest[key]) and read(new) == read(old)) for key, old in former.items())
+        return table is not reference.child and all(keeps_values)
+
+    return Check(
+        _scan_of(reference),
+        (reference.child, *reference.parent_stores),
+        lambda batch: violation_except(reference, written, (), batch) is None,
+        tolerates,
+        batches=all_rows(reference.child),
+    )

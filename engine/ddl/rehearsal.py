@@ -19,10 +19,12 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement.sizes import bytes_in_memory
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.commits import Changes, changes_of, has_checked_snapshot
 from exdbsql.engine.txn.foreign_keys import NO_LINKS
 from exdbsql.engine.txn.index_keys import CostlyKeys, IndexKeys
-from exdbsql.engine.txn.large.early_checks import Check, Known, check_ahead, rules_of
+from exdbsql.engine.txn.large.early_checks import check_ahead
+from exdbsql.engine.txn.large.proofs import Check, Known, rules_of
 from exdbsql.engine.txn.large.publication import move_tables, must_move, run_cancellable
 from exdbsql.engine.txn.rebuilds import unique_definitions
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
@@ -42,6 +44,7 @@ FEW_ROWS: Final = 5000
 """Up to this many rows are converted and indexed by the commit itself, unless that takes expressions or sent values."""
 
 _MOST_PREPARATIONS: Final = 3
+_MOST_LINKINGS: Final = 8
 
 
 def needs_rehearsal(database: EngineState, catalog: PrivateCatalog) -> bool:
@@ -88,83 +91,123 @@ def rehearse(
         ConflictError: other DDL has changed one of its tables.
         IntegrityError, DataError: as `prepare_schema_change`.
     """
-    transaction = source if isinstance(source, Transaction) else None
-    outline = write_set_of(changes_of(source), 0) if isinstance(source, Transaction) else source
     move_tables(database, written)
-    # Computed values are older than this rehearsal, so a copy that takes them can lack rows or have outdated ones.
-    altered = () if resolved is None else resolved.tables
-    computed = {change.table_id for change in altered if change.mapping is not None and change.mapping.has_computed}
-    has_spilled = any(
-        type(writes) is SpilledWrites for writes in (*written.values(), *(t.rows for t in outline.tables))
-    )
-    with database.commit_lock:
-        tables = SchemaChange(database.dictionary, database.tables_by_id.copy(), [], links=database.links)
-        checked = tables.stores.items() if has_spilled else ()
-        committed = {one: (store, None if one in computed else rules_of(store)) for one, store in checked}
-        known = Known(outline.waivers, database.head[0], committed)
-        if transaction is not None:
-            known = _known_on_origin(database, transaction, known)
-    before, further = tables.made, list[tuple[SpilledWrites, Check]]()
-    if resolved is not None:
-        _alter_tables(database, tables, resolved, written, rehearsal, transaction is not None)
-        if any(type(writes) is SpilledWrites for writes in written.values()):
-            _add_created_tables(database, tables)
-            with database.commit_lock:
-                tables.links = NO_LINKS
-                if database.dictionary is before:  # Otherwise the commit checks the foreign keys itself.
-                    tables.link(database)
-                    further += early_reference_checks(database, tables, resolved, written)
-    changes = {}
-    for table in outline.tables:
-        if table.table_id in written and (store := tables.stores.get(tables.ids.get(table.table_id, table.table_id))):
-            if store.shape != table.shape:
-                raise constraints.missing_table_conflict(store.name)
-            changes[store] = written[table.table_id]
-    if transaction is not None:
-        changes.update(change for change in changes_of(transaction) if change[0].definition.is_temporary)
-        for writes in changes.values():
-            if type(writes) is SpilledWrites:
-                writes.thaw()  # This may copy them.
-    if has_spilled:
-        for store in changes:
-            finish_conversion(database, store)
-        rehearsal.follow_others = _Preparation(database, tables, changes, known._replace(further=further)).renew
-        rehearsal.follow_others(rehearsal)
+    preparation = _Preparation(database, resolved, written, source)
+    if preparation.has_spilled:
+        rehearsal.follow_others = preparation.renew
+        preparation.renew(rehearsal)
+    else:
+        preparation.build_tables(rehearsal)
 
 
 class _Preparation:
-    """The staged batches and the proofs of a commit."""
+    """The new tables, the staged batches and the proofs of a commit."""
 
     def __init__(
-        self, database: EngineState, tables: SchemaChange, changes: Mapping[StoredTable, Writes], known: Known
+        self,
+        database: EngineState,
+        resolved: ResolvedDdl | None,
+        written: Mapping[int, Writes],
+        source: Transaction | WriteSet,
     ) -> None:
-        reindexed = [one for one, made in tables.indexes.items() if {*made.values()} - {*one.indexes.values()}]
-        self._check = partial(check_ahead, database, tables.links, changes, known._replace(reindexed=reindexed))
-        self._database = database
-        self._spilled = {store: writes for store, writes in changes.items() if type(writes) is SpilledWrites}
-        self._new_indexes, self._attempts = tables.indexes, _MOST_PREPARATIONS
+        self._database, self._resolved, self._written = database, resolved, written
+        self._transaction = source if isinstance(source, Transaction) else None
+        self._outline = write_set_of(changes_of(source), 0) if isinstance(source, Transaction) else source
+        self.has_spilled = SpilledWrites in map(type, (*written.values(), *(one.rows for one in self._outline.tables)))
+        self._spilled: dict[StoredTable, SpilledWrites] = {}
+        self._attempts = _MOST_PREPARATIONS
         self._proofs_hold: Callable[[], bool] = lambda: False
         self._staged_for: object = None
 
+    def build_tables(self, rehearsal: Rehearsal) -> tuple[SchemaChange, Known]:
+        """Return the tables after the commit's DDL. A later call finds the builds of an earlier one."""
+        database, transaction = self._database, self._transaction
+        with database.commit_lock:
+            tables = SchemaChange(database.dictionary, database.tables_by_id.copy(), [], links=database.links)
+            checked, outdated = tables.stores.items() if self.has_spilled else (), set(self._outdated_copies())
+            committed = {one: (store, None if one in outdated else rules_of(store)) for one, store in checked}
+            known = Known(self._outline.waivers, database.head[0], committed)
+            if transaction is not None:
+                known = _known_on_origin(database, transaction, known)
+        if self._resolved is not None:
+            _alter_tables(database, tables, self._resolved, self._written, rehearsal, transaction is not None)
+        reindexed = [one for one, made in tables.indexes.items() if {*made.values()} - {*one.indexes.values()}]
+        return tables, known._replace(reindexed=reindexed)
+
+    def _outdated_copies(self) -> Iterator[int]:
+        """Yield the ids of the tables that may have changed since the origin has computed values for their rows."""
+        database, resolved = self._database, self._resolved
+        for change in resolved.tables if resolved else ():
+            store = database.tables_by_id.get(change.table_id)
+            if resolved and store and change.mapping and change.mapping.has_computed:
+                if self._transaction is not None:
+                    has_changed = store.changed_at > self._transaction.snapshot
+                else:
+                    is_remembered = resolved.position > database.applied_position - WINDOW
+                    has_changed = not is_remembered or database.certification.has_changed(
+                        change.table_id, resolved.position
+                    )
+                if has_changed:
+                    yield change.table_id
+
+    def _linked_tables(self, rehearsal: Rehearsal) -> tuple[SchemaChange, Known, list[tuple[SpilledWrites, Check]]]:
+        """Like `build_tables`, with the foreign keys. Beside incessant DDL, the commit checks these itself."""
+        database = self._database
+        for _ in range(_MOST_LINKINGS):
+            before = database.dictionary
+            tables, known = self.build_tables(rehearsal)
+            if self._resolved is None:
+                break
+            _add_created_tables(database, tables)
+            with database.commit_lock:
+                if database.dictionary is before:
+                    tables.link(database)
+                    return (
+                        tables,
+                        known,
+                        list(early_reference_checks(database, tables, self._resolved, self._written, known)),
+                    )
+            tables.links = NO_LINKS
+        return tables, known, []
+
+    def _changes(self, tables: SchemaChange) -> dict[StoredTable, Writes]:
+        changes, written = {}, self._written
+        for table in self._outline.tables:
+            store = tables.stores.get(tables.ids.get(table.table_id, table.table_id))
+            if store and table.table_id in written:
+                if store.shape != table.shape:
+                    raise constraints.missing_table_conflict(store.name)
+                changes[store] = written[table.table_id]
+        if self._transaction is not None:
+            changes.update(one for one in changes_of(self._transaction) if one[0].definition.is_temporary)
+            for writes in changes.values():
+                if type(writes) is SpilledWrites:
+                    writes.thaw()  # This may copy them.
+        return changes
+
+    def _state(self) -> object:
+        return [(store.storage, store.indexes, bool(store.count())) for store in self._spilled]
+
     def renew(self, rehearsal: Rehearsal) -> None:
         """Make them, or make them again if other commits have outdated them."""
+        database = self._database
         while not any(writes.open_generation for writes in self._spilled.values()):
-            state = [(store.storage, store.indexes, bool(store.count())) for store in self._spilled]
-            if (self._proofs_hold() and state == self._staged_for) or not self._attempts:
+            if (self._proofs_hold() and self._state() == self._staged_for) or not self._attempts:
                 return
-            self._staged_for, self._attempts = state, self._attempts - 1
+            tables, known, further = self._linked_tables(rehearsal)
+            for store in (changes := self._changes(tables)):
+                finish_conversion(database, store)
+            self._spilled = {store: writes for store, writes in changes.items() if type(writes) is SpilledWrites}
+            self._staged_for, self._attempts = self._state(), self._attempts - 1
             targets = [
-                Target(one, writes, dict.fromkeys((*one.secondary_indexes(), *self._new_indexes.get(one, {}).values())))
+                Target(one, writes, dict.fromkeys((*one.secondary_indexes(), *tables.indexes.get(one, {}).values())))
                 for one, writes in self._spilled.items()
             ]
             rehearsal.run("staging rows", sum(map(len, self._spilled.values())), stage(targets, rehearsal.built))
-            for one in targets:
-                if self._stays_in_memory(one):
-                    source = rehearsal.sources.get(one.table, one.table)
-                    rehearsal.run(
-                        "staging rows", len(one.writes), stage_in_memory(one, source, self._database.commit_lock)
-                    )
-            self._proofs_hold = self._check(rehearsal)
+            for one in filter(self._stays_in_memory, targets):
+                source = rehearsal.sources.get(one.table, one.table)
+                rehearsal.run("staging rows", len(one.writes), stage_in_memory(one, source, database.commit_lock))
+            self._proofs_hold = check_ahead(database, tables.links, changes, known, further, rehearsal)
 
     def _stays_in_memory(self, target: Target) -> bool:
         """An empty table moves only with the commit. The budget counts the committed table, not its replacement."""

@@ -2,14 +2,14 @@
 
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
-from typing import Protocol
+from typing import Protocol, cast
 
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl.inherited_indexes import Inherited, inherited_indexes
 from exdbsql.engine.ddl.snapshot_catalog import former_table
 from exdbsql.engine.mvcc.base.derived_rows import without_keys
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.builds.table_build import Conversion
+from exdbsql.engine.mvcc.builds.table_build import Conversion, RowsBuild
 from exdbsql.engine.mvcc.indexing.index_inputs import is_functional, read_positions
 from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
@@ -175,7 +175,8 @@ def _fill(
         without if isinstance(without, frozenset) else (id(without), len(without)),  # The build keeps the object.
     )
     builder.fill_table(store, old, conversion, recipe)
-    if builder.is_final and mapping.has_computed and store.count() + _existing(old, table, without) != old.count():
+    may_lack_rows = builder.is_final and mapping.has_computed and cast(RowsBuild, builder.sources[store]).has_omitted
+    if may_lack_rows and store.count() + _existing(old, table, without) != old.count():
         raise ProtocolError(f"the new values of table {old.name} are incomplete")
 
 

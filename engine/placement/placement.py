@@ -9,6 +9,8 @@ The place of a table affects no result, so a move is not logged, and the nodes o
 import logging
 from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, closing, suppress
+from shutil import disk_usage
+from tempfile import gettempdir
 from time import monotonic
 from typing import Any, Final, Protocol
 
@@ -36,6 +38,9 @@ log = logging.getLogger("exdbsql.engine")
 
 REVIEW_ROWS: Final = 1000
 """The sizes are reviewed after at most so many written rows."""
+STAGED_COPIES: Final = 4
+"""A node holds the parts of a large commit, the encoded rows, their index entries and the decoded rows."""
+_AMPLE_BYTES: Final = 512 << 20
 _OVERRUN: Final = 1.5
 """Commits wait for a move while the tables in memory exceed the budget by this factor."""
 _MOST_PASSES: Final = 8
@@ -115,7 +120,32 @@ class Placement:
 
     def spaces_for(self, table: Table) -> Spaces:
         """Return the place for the spilled writes to a table."""
-        return self._database.disk if self._database.disk.is_open or self.allows_disk(table) else MEMORY
+        return self._database.disk if self.allows_disk(table) or self.has_files else MEMORY
+
+    @property
+    def has_files(self) -> bool:
+        """Whether the table files are open and have room."""
+        disk = self._database.disk
+        return disk.is_open and disk.failure is None and disk.reserve.has_room()
+
+    @property
+    def has_little_memory(self) -> bool:
+        """Whether a long replicated log would take the room that large commits need."""
+        return (limit := self._database.memory_limit) is not None and limit < _AMPLE_BYTES
+
+    def fits(self, size: int) -> bool:
+        """Whether the memory limit leaves room for so many bytes."""
+        return (limit := self._database.memory_limit) is None or self._database.memory_used + size <= limit
+
+    def open_files(self) -> bool:
+        """Try to provide files for a commit whose copies do not fit in memory. A member cannot refuse it later."""
+        disk = self._database.disk
+        with suppress(DiskError, OSError):
+            free = disk_usage(disk.temporary_folder() or gettempdir()).free
+            if HAS_ROCKSDB and free > STAGED_COPIES * (self._database.memory_limit or 0):
+                disk.require_writable()
+                return self.has_files
+        return False
 
     def wants_disk(self, table: Table, more_bytes: int = 0) -> bool:
         """Whether a table belongs on disk if it gains so many bytes."""
@@ -146,12 +176,10 @@ class Placement:
 
     def _is_misplaced(self, store: StoredTable) -> bool:
         """Whether an option wants a table elsewhere. A table that exceeds the memory limit stays on disk."""
-        option, database = self.option_of(store.definition), self._database
+        option = self.option_of(store.definition)
         if not store.is_on_disk:
             return option == "disk"
-        return option == "memory" and (
-            database.memory_limit is None or database.memory_used + bytes_in_memory(store) <= database.memory_limit
-        )
+        return option == "memory" and self.fits(bytes_in_memory(store))
 
     # Reviews, under the commit lock
 

@@ -8,12 +8,15 @@ with identical values in the indexed columns also conflict, even if their origin
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from itertools import takewhile
+from itertools import filterfalse, takewhile
 from typing import Any, Final
 
+from exdbsql.engine.disk.key_space import Spaces
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.encoding.conflicts import candidates
+from exdbsql.engine.mvcc.encoding.search_keys import conflict_entries
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
@@ -29,6 +32,8 @@ KEPT_POSITIONS: Final = 20_000
 KEPT_VALUES: Final = 1_000_000
 VALUES_PER_CLAIM: Final = 100
 """These limits are the same on all nodes, so they are part of the protocol."""
+
+_NO_KEY: Final = b"\0"
 
 Claim = tuple[int, int, str | None, tuple[Key, ...], tuple[Any, ...]]
 """(position, table id, index name, row keys, their values). Without a name, the table has got unknown index keys."""
@@ -119,31 +124,49 @@ class Claims:
             for key, value in zip(rows, values, strict=True)
             if store.touched.get(key, (0,))[0] == position  # A later change of the row has its own claim.
         }
-        if not concurrent or (type(writes) is SpilledWrites and _rules_out(writes, index, concurrent)):
+        hashes = writes.claim_hashes.get(index.name) if type(writes) is SpilledWrites else None
+        if not concurrent or (hashes and hashes.rule_out(index, concurrent)):
             return None
         batches = [(writes, keys)] if parts is None else parts()
         return next(filter(None, (_clash_with(index, *batch, concurrent) for batch in batches)), None)
 
 
+class _Hashes:
+    """Hashes of all that `_clash_with` would compare for one index, and the search entries of excluding values."""
+
+    def __init__(self, index: ComputedIndex, spaces: Spaces) -> None:
+        self._index, self._hashes, self._entries = index, SpilledMap(spaces), spaces.new_space()
+
+    def add(self, batch: Writes, claimed: dict[Key, Any]) -> None:
+        index = self._index
+        compared = (*claimed.values(), *(_inputs(index.inputs, batch.get(key)) for key in claimed))
+        self._hashes.update((hash(one), None) for one in compared)
+        if isinstance(index, ExclusionIndex):
+            values = filterfalse(index.is_null, claimed.values())
+            self._entries.write([(entry, _NO_KEY) for one in values for entry in conflict_entries(index, one, _NO_KEY)])
+
+    def rule_out(self, index: ComputedIndex, concurrent: dict[Key, Any]) -> bool:
+        """Whether no batch can clash. A node without hashes reaches the same outcome."""
+        if (type(index), index.recipe) != (type(self._index), self._index.recipe):
+            return False
+        compared = (*concurrent.values(), *(_inputs(index.inputs, index.store.newest(key)) for key in concurrent))
+        return not any(hash(one) in self._hashes for one in compared) and not (
+            isinstance(index, ExclusionIndex)
+            and any(any(candidates(self._entries, index, value)) for value in concurrent.values())
+        )
+
+
 def begin_hashes(writes: SpilledWrites, store: StoredTable) -> None:
     """Let staged writes keep hashes of their claims, so that certification rarely reads their parts again."""
-    unique = (index for index in store.functional_indexes if index.unique)
-    writes.claim_hashes = {(index.name, tuple(index.inputs)): SpilledMap(writes.spaces) for index in unique}
+    writes.claim_hashes = {
+        one.name: _Hashes(one, writes.spaces) for one in store.functional_indexes if one.is_constraint
+    }
 
 
 def add_hashes(writes: SpilledWrites, batch: Writes, keys: IndexKeys) -> None:
-    """Add all that `_clash_with` would compare of a batch. Each batch of the parts must be added."""
-    for (name, inputs), hashes in writes.claim_hashes.items():
-        claimed = keys.claimed.get(name, {})
-        compared = (*claimed.values(), *(_inputs(inputs, batch.get(key)) for key in claimed))
-        hashes.update((hash(one), None) for one in compared)
-
-
-def _rules_out(writes: SpilledWrites, index: ComputedIndex, concurrent: dict[Key, Any]) -> bool:
-    """Whether the hashes prove that no batch clashes. A node without them reaches the same outcome."""
-    hashes = writes.claim_hashes.get((index.name, tuple(index.inputs))) if index.unique else None
-    compared = (*concurrent.values(), *(_inputs(index.inputs, index.store.newest(key)) for key in concurrent))
-    return hashes is not None and not any(hash(one) in hashes for one in compared)
+    """Add the claims of a batch. Each batch of the parts must be added."""
+    for name, hashes in writes.claim_hashes.items():
+        hashes.add(batch, keys.claimed.get(name, {}))
 
 
 def _clash_with(index: ComputedIndex, writes: Writes, keys: IndexKeys, concurrent: dict[Key, Any]) -> Error | None:

@@ -68,7 +68,7 @@ def reference_violation(
         newest = max(reference.child.changed_at, reference.parent.changed_at)
         if snapshot is not None and newest <= snapshot and not reference.key.deferrable and reference.tree is None:
             continue
-        violation = violation_of(reference, written, waivers.get(reference.name, ()), None, runs_again=runs_again)
+        violation = _violation_of(reference, written, waivers.get(reference.name, ()), runs_again)
         if violation is not None:
             return violation
     return None
@@ -112,60 +112,66 @@ def links_to_recheck(
 
 
 def subject_of(reference: Reference) -> tuple[object, ...]:
-    """Identify the check of a reference, for `SpilledWrites.is_proven`."""
+    """Identify the check of rule 1, for `SpilledWrites.is_proven`."""
     return reference.name, reference.uses_casts(), *(store.name for store in reference.parent_stores)
 
 
-def cascade_of(reference: Reference) -> tuple[object, ...]:
-    """Identify the check that spilled writes replace all children of the values in `SpilledWrites.cascaded`."""
-    return "cascade", reference.parent.name, *subject_of(reference)
+def removal_of(reference: Reference) -> tuple[object, ...]:
+    """Like `subject_of`, for rule 2."""
+    return "removal", reference.parent.name, *subject_of(reference)
 
 
-def removed_values(reference: Reference, written: Mapping[StoredTable, Writes]) -> Iterator[dict[Value, bool]]:
-    """Yield the referenced values that a commit removes, in batches."""
-    is_made = _made_values(reference, written.get, ())
-    return (_gone(reference, batch, is_made) for batch in batches_of(written[reference.parent]))
+def written_parents(reference: Reference, parents: Writes, values: Iterable[Value]) -> Writes:
+    """Return at least those of the writes `parents` that replace a row with one of the values."""
+    keys = (key for value in values if not reference.is_null(value) for key in reference.parent_keys(value))
+    return {key: parents[key] for key in keys if key in parents}
 
 
-def violation_of(
-    reference: Reference,
-    written: Mapping[StoredTable, Writes],
-    waived: Collection[Value],
-    part: tuple[StoredTable, Writes] | None,
-    *,
-    runs_again: bool = True,
+def _violation_of(
+    reference: Reference, written: Mapping[StoredTable, Writes], waived: Collection[Value], runs_again: bool
 ) -> IntegrityError | ConflictError | None:
-    """Like `reference_violation`, for one reference. `part` limits the check to one batch of the changes."""
-    children = written.get(reference.child, {})
-    checked = written if part is None else dict([part])
-    for store in reference.child, reference.parent:
-        if type(writes := checked.get(store)) is SpilledWrites:
-            batch = writes.rejected.pop(subject_of(reference), None)
-            if batch and (error := violation_of(reference, written, waived, (store, batch), runs_again=runs_again)):
-                return error
-            if writes.is_proven(subject_of(reference)):
-                checked = {**checked, store: {}}
-    is_made = _made_values(reference, written.get, waived)
-    for batch in batches_of(checked.get(reference.child, {})) if reference.whole is None else ():
-        for value in _new_orphans(reference, batch, written, is_made):
-            return reference.missing_parent(value)
-    for batch in batches_of(checked.get(reference.parent, {})) if reference.parent.count() else ():
-        gone = _gone(reference, batch, is_made)
-        if gone and type(children) is SpilledWrites and children.is_proven(subject := cascade_of(reference)):
-            cascaded = children.cascaded.get(subject, ())
-            gone = {value: deleted for value, deleted in gone.items() if value not in cascaded}
-        found = reference.newest_children(gone) if gone else ()
-        left = {
-            value
-            for value, key in found
-            if key not in children or (reference.padded and _keeps_padding(reference, children[key], value))
-        }
-        for value, deleted in gone.items():  # in the order of the entry, not of the rows: the same on every node
-            if value in left:
-                return (
-                    left_behind(reference, value, deleted=deleted) if runs_again else reference.remaining_child(value)
-                )
+    """Each rule begins with the rows at which a rehearsal has failed."""
+    children, parents = written.get(reference.child, {}), written.get(reference.parent, {})
+    is_made, is_large = made_values(reference, written.get, waived), SpilledWrites in (type(children), type(parents))
+    if reference.whole is None and not (is_large and is_proven(subject_of(reference), children)):
+        for rejected in _rejected(subject_of(reference), children) if is_large else ():
+            for value in new_orphans(reference, rejected, written, is_made, counts=False):
+                return reference.missing_parent(value)
+        for batch in batches_of(children):
+            for value in new_orphans(reference, batch, written, is_made):
+                return reference.missing_parent(value)
+    if parents and not (is_large and is_proven(removal_of(reference), parents, children)):
+        for value, deleted in _still_referenced(reference, parents, children, is_made):
+            return left_behind(reference, value, deleted=deleted) if runs_again else reference.remaining_child(value)
     return None
+
+
+def is_proven(subject: object, *holders: Writes) -> bool:
+    """Whether any of these writes is spilled and has a proof."""
+    return any(type(one) is SpilledWrites and one.is_proven(subject) for one in holders)
+
+
+def _rejected(subject: object, *holders: Writes) -> list[Writes]:
+    return [one.rejected.pop(subject, {}) for one in holders if type(one) is SpilledWrites]
+
+
+def _still_referenced(
+    reference: Reference, parents: Writes, children: Writes, is_made: Callable[[Value], bool]
+) -> Iterator[tuple[Value, bool]]:
+    """Yield the items of `_gone` that break rule 2. They have the order of the entry, which is the same on all nodes."""
+    for rejected in _rejected(removal_of(reference), parents, children):
+        rows = filter(None, (reference.child.newest(key) for key in rejected if key not in children))
+        kept = dict.fromkeys(map(reference.child_value, rows))
+        gone = _gone(reference, written_parents(reference, parents, kept), is_made)
+        yield from (item for item in gone.items() if item[0] in kept)
+    for batch in batches_of(parents) if reference.parent.count() else ():
+        if gone := _gone(reference, batch, is_made):
+            left = {
+                value
+                for value, key in reference.newest_children(gone)
+                if key not in children or (reference.padded and _keeps_padding(reference, children[key], value))
+            }
+            yield from (item for item in gone.items() if item[0] in left)
 
 
 def _keeps_padding(reference: Reference, row: Row | None, value: Value) -> bool:
@@ -173,7 +179,7 @@ def _keeps_padding(reference: Reference, row: Row | None, value: Value) -> bool:
     return row is not None and value != reference.normalized(value) == reference.child_value(row)
 
 
-def _made_values(
+def made_values(
     reference: Reference, writes_to: Callable[[StoredTable], Writes | None], waived: Collection[Value]
 ) -> Callable[[Value], bool]:
     """Return a test whether a value is waived, or a written row has it."""
@@ -190,10 +196,17 @@ def _made_in(reference: Reference, parents: Writes, waived: Collection[Value]) -
     return {*waived, *(reference.parent_value(row) for row in parents.values() if row is not None)}.__contains__
 
 
-def _new_orphans(
-    reference: Reference, batch: Writes, written: Mapping[StoredTable, Writes], is_made: Callable[[Value], bool]
+def new_orphans(
+    reference: Reference,
+    batch: Writes,
+    written: Mapping[StoredTable, Writes],
+    is_made: Callable[[Value], bool],
+    counts: bool = True,
 ) -> Iterator[Value]:
-    """Yield the values of a batch of children that break rule 1. Orphans may exist, but their number must not grow."""
+    """Yield the values of a batch of children that break rule 1. Orphans may exist, but their number must not grow.
+
+    Unless it `counts`, which reads all writes, each new orphan is taken to add to that number.
+    """
     read, children, is_gone = reference.child_value, written.get(reference.child, {}), {}
     for value in dict.fromkeys(map(read, filter(None, batch.values()))):
         if not (reference.is_null(value) or is_made(value)):
@@ -207,7 +220,7 @@ def _new_orphans(
         if is_gone[value]:
             yield value
         elif (before := reference.child.newest(key)) is None or read(before) != value:
-            if added is None and not _may_be_referenced(reference, value):
+            if added is None and not (counts and _may_be_referenced(reference, value)):
                 yield value
                 continue
             if added is None:
@@ -271,7 +284,7 @@ def with_rewritten_orphans(
     for store, (anew, _) in rebuilt.items():
         for reference in links.outgoing.get(store, ()):
             writes = written.get(store.definition.id, {})
-            if type(writes) is SpilledWrites and writes.is_proven(subject_of(reference)):
+            if is_proven(subject_of(reference), writes):
                 continue
             keys = former_keys(store.definition, anew.definition, writes)
             if reference.key.is_valid and (values := orphaned_values(reference, keys)):
@@ -291,11 +304,14 @@ def validate_rows(reference: Reference, written: Written) -> IntegrityError | No
     return violation_except(reference, written, ())
 
 
-def violation_except(reference: Reference, written: Written, tolerated: Collection[Value]) -> IntegrityError | None:
-    """Like `validate_rows`, but ignores some values."""
+def violation_except(
+    reference: Reference, written: Written, tolerated: Collection[Value], among: Writes | None = None
+) -> IntegrityError | None:
+    """Like `validate_rows`, but ignores some values. It may look only `among` some committed children."""
     children = written.get(reference.child.definition.id, {})
-    is_added = _made_values(reference, lambda store: written.get(store.definition.id), ())
-    kept = (row for key, row in reference.child.rows_at().items() if key not in children)
+    is_added = made_values(reference, lambda store: written.get(store.definition.id), ())
+    rows = reference.child.rows_at() if among is None else among
+    kept = (row for key, row in rows.items() if row and key not in children)
     for value in _mostly_distinct(map(reference.child_value, kept)):
         if value in tolerated:
             continue

@@ -30,7 +30,7 @@ from exdbsql.schema.model.table import ForeignKey, Table, TableKind
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, INVALID_FOREIGN_KEY
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.structures.persistent_map import PersistentMap
-from exdbsql.schema.threads.preemption import yielding
+from exdbsql.schema.threads.preemption import give_way, yielding
 from exdbsql.schema.types.text_types import value_in_message
 
 Value = Any
@@ -197,7 +197,10 @@ class Reference:
             return self._search_children(reads, values)
         if reads_disk(reads, self.child):
             return (
-                (one, *item) for one in yielding(values) for item in reads.seek_items(lookup.index, lookup.value(one))
+                (one, *item)
+                for one in values
+                if give_way()
+                for item in reads.seek_items(lookup.index, lookup.value(one))
             )
         items = reads.seek_many_items(
             lookup.index, values if lookup.reorder is None else [*map(lookup.reorder, values)]
@@ -212,7 +215,7 @@ class Reference:
         if lookup is None or (len(values) - 1) * _ROWS_PER_RANGE > self.child.count():
             read = self.child_value
             return ((v, key, row) for key, row in self._candidates(reads, values) if (v := read(row)) in values)
-        prefixes = ((value, (value,) if self.width == 1 else lookup.value(value)) for value in yielding(values))
+        prefixes = ((value, (value,) if self.width == 1 else lookup.value(value)) for value in values if give_way())
         return (
             (value, *item) for value, prefix in prefixes for item in reads.range_items(lookup.index, prefix, prefix)
         )

@@ -26,6 +26,8 @@ Recheck = Callable[[Any, Key, Row | None], Any]
 
 _SINGLE_ROWS: Final = 8
 _MOST_ROWS: Final = 512
+_KEYS_PER_REQUEST: Final = 16_384
+"""The leader serves no other request and no commit while it grants these."""
 
 
 def lock_rows(
@@ -40,6 +42,12 @@ def lock_rows(
     """
     if not keys or not txn.is_shared(store):
         return {}
+    if len(keys) > _KEYS_PER_REQUEST:
+        txn.locker.expect(len(keys))
+        rest, newest = iter(keys), dict[Key, Row | None]()
+        while give_way() and (some := list(islice(rest, _KEYS_PER_REQUEST))):
+            newest.update(lock_rows(txn, store, some, mode, snapshot))
+        return newest
     txn.locker.lock([(rows_of(store), keys, mode)])
     if store.successor is not None:  # The previous holder may have committed there.
         raise constraints.altered_table_conflict(store.name)

@@ -25,6 +25,7 @@ _PAUSES_S: Final = (0.01, 0.1, 1.0, 5.0)
 
 _AFTER_LARGE_COMMIT_S: Final = 1.0
 """The commits that wait for the last step of a large one must not wait for the collector too."""
+_LONGEST_DELAY_S: Final = 20.0
 
 _POLL_S: Final = 0.01
 _SNAPSHOT_POLL_S: Final = 0.1
@@ -53,17 +54,13 @@ class Reclaimer:
 
     def _start_if_due(self) -> None:
         if self._reported_bytes >= self._worth_bytes() and self._running.acquire(blocking=False):
-            is_large = bool(self._engine.late_dots.committers) or self._engine.expects_staged()
             try:
-                self._engine.supervisor.start_bare("reclaimer", self._run, is_large)
+                self._engine.supervisor.start_bare("reclaimer", self._run)
             except RuntimeError:  # the interpreter is exiting, or has no thread to spare
                 self._running.release()
 
-    def _run(self, follows_large_commit: bool) -> None:
+    def _run(self) -> None:
         try:
-            if follows_large_commit:
-                with self._engine.commit_lock:
-                    self._collect_at = max(self._collect_at, monotonic() + _AFTER_LARGE_COMMIT_S)
             self._free()
         finally:
             self._running.release()
@@ -73,7 +70,7 @@ class Reclaimer:
         """Make a series of attempts after each report, and when a snapshot ends that may have read the storage."""
         waiting: WeakKeyDictionary[Disposal, int] = WeakKeyDictionary()
         pauses: list[float] = []
-        version, floor, since = 0, None, monotonic()
+        version, floor, since, began = 0, None, monotonic(), monotonic()
         while True:
             if self._reported_bytes >= self._worth_bytes():
                 self._take_reported(waiting)
@@ -88,9 +85,12 @@ class Reclaimer:
                 pauses, since = list(_PAUSES_S), monotonic()
             if not pauses and floor is None:
                 return
+            is_large = self._engine.late_dots.committers or self._engine.expects_staged()
+            if is_large and monotonic() < began + _LONGEST_DELAY_S:
+                self._collect_at = max(self._collect_at, monotonic() + _AFTER_LARGE_COMMIT_S)
             if pauses and monotonic() >= max(since + pauses[0], self._collect_at):
                 self.collect()
-                pauses, since = pauses[1:], monotonic()
+                pauses, since, began = pauses[1:], monotonic(), monotonic()
             else:
                 sleep(_POLL_S if pauses else _SNAPSHOT_POLL_S)
 

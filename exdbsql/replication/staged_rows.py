@@ -146,7 +146,10 @@ class IncomingRows:
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
         self._lock = new_lock()
-        self._decoded = 0
+        self._begin(has_files=False)
+
+    def _begin(self, has_files: bool) -> None:
+        self._decoded, self._has_files = 0, has_files
         self._joiner = Joiner()
         self._undecoded: bytes | None = None
         self._dictionary: Dictionary | None = None
@@ -155,11 +158,11 @@ class IncomingRows:
     def decode_some(self, stage: Stage) -> None:
         """Decode the next few parts. One without valid rows stays undecoded, so `decode_all` fails on every node."""
         with suppress(ProtocolError):
-            self._decode_to(stage, self._decoded + DECODED_AT_ONCE)
+            self._decode_next(stage, DECODED_AT_ONCE)
 
     def decode_all(self, stage: Stage) -> Mapping[int, Writes]:
         """Return the writes of a complete stage by table id. Raises ProtocolError."""
-        self._decode_to(stage, len(stage.parts))
+        self._decode_next(stage, len(stage.parts))
         return self._writes
 
     def await_all(self, stage: Stage, count: int, is_open: Callable[[], bool]) -> Steps[None]:
@@ -169,11 +172,14 @@ class IncomingRows:
                 raise discarded_conflict()
             if self._decoded not in stage.parts:
                 sleep(POLL_S)
-            self._decode_to(stage, self._decoded + 1)
+            self._decode_next(stage, 1)
             yield 0
 
-    def _decode_to(self, stage: Stage, end: int) -> None:
+    def _decode_next(self, stage: Stage, count: int) -> None:
         with self._lock:
+            if stage.space is not None and not self._has_files:  # The rows follow their parts out of memory.
+                self._begin(has_files=True)
+            end = self._decoded + count
             while self._decoded < end and self._decoded in stage.parts:
                 self._undecoded = self._undecoded or self._joiner.add(stage.part(self._decoded))
                 if self._undecoded is not None:

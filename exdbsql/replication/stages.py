@@ -24,9 +24,14 @@ PART: Final = "part"
 DISCARD: Final = "discard"
 JOIN: Final = "join"
 
+FEW_BYTES: Final = 1 << 20
+"""A smaller stage opens no files, whose buffers would take more memory."""
+
 _SENT: Final = "staged part"
 _SAVED: Final = "saved stage"
 _NUMBER_BYTES: Final = 4
+_EXPANSION: Final = 16
+"""All copies of narrow rows in memory take about so many times the bytes of their parts."""
 _REPLAY_PART_S: Final = 0.02
 """Recovery from a checkpoint with an open stage decodes all its parts again, so the next checkpoint should come soon."""
 
@@ -54,24 +59,34 @@ class Stage:
         node_id: the origin.
         space: where the parts are, or None if they are in memory.
         parts: by number, a part or None for one in `space`.
+        size: the bytes that `add` has received.
         may_have_verifier: whether a part must not reach a confined site.
     """
 
     def __init__(self, node_id: int, space: KeySpace | None) -> None:
         self.node_id, self.space = node_id, space
         self.parts: dict[int, bytes | None] = {}
-        self.may_have_verifier = False
+        self.may_have_verifier, self.size = False, 0
+
+    def move_to(self, space: KeySpace) -> None:
+        """Keep the parts in a key space from now on. Other threads may read them meanwhile."""
+        for number, data in self.parts.items():
+            space.write([(number.to_bytes(_NUMBER_BYTES), data)])
+        self.space = space
+        self.parts = dict.fromkeys(self.parts)
 
     def add(self, number: int, data: bytes) -> None:
         """Store a part."""
         self.may_have_verifier |= part_has_verifier(data)
+        self.size += len(data)
         if self.space is not None:
             self.space.write([(number.to_bytes(_NUMBER_BYTES), data)])
         self.parts[number] = data if self.space is None else None
 
     def part(self, number: int) -> bytes:
         """Return a stored part."""
-        data = self.parts[number] if self.space is None else self.space.get(number.to_bytes(_NUMBER_BYTES))
+        if (data := self.parts[number]) is None and self.space is not None:
+            data = self.space.get(number.to_bytes(_NUMBER_BYTES))
         assert data is not None, f"part {number} of a staged commit is missing"
         return data
 
@@ -87,12 +102,16 @@ class Stages:
         """Store a part, and return its stage unless that was discarded. Raises ProtocolError."""
         if not 0 <= number < 256**_NUMBER_BYTES:
             raise ProtocolError(f"invalid part number {number}")
+        placement = self._engine.placement
         if number == 0 and stage_id not in self.by_id:
-            uses_disk = self._engine.placement.budget is not None or self._engine.disk.is_open
+            uses_disk = placement.budget is not None or placement.has_files
             self.by_id[stage_id] = Stage(node_id, self._engine.disk.new_space() if uses_disk else None)
         stage = self.by_id.get(stage_id)
         if stage is not None and number not in stage.parts:
             stage.add(number, data)
+            is_large = stage.space is None and stage.size > FEW_BYTES and not placement.fits(_EXPANSION * stage.size)
+            if is_large and placement.open_files():
+                stage.move_to(self._engine.disk.new_space())
         return stage
 
     def take(self, stage_id: bytes, count: int) -> Stage | None:

@@ -14,9 +14,10 @@ from exdbsim.runs import first_failure, run_seed
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import NORMAL
 from exdbsql.engine.builds.builder import AbandonedError, Builds, Rehearsal
-from exdbsql.engine.ddl.reference_checks import _ReplacedParents
+from exdbsql.engine.ddl import reference_checks
 from exdbsql.engine.ddl.resolution import resolve
-from exdbsql.engine.txn.large.early_checks import Proof
+from exdbsql.engine.txn.large.proofs import Proof
+from exdbsql.engine.txn.large.removals import Removal
 from exdbsql.replication import rehearsals
 from exdbsql.replication.large_rows import ROW_PIECES
 from exdbsql.replication.rehearsals import staged_plan_of
@@ -31,11 +32,17 @@ TABLES = """CREATE TABLE p (id int PRIMARY KEY, a int CONSTRAINT u UNIQUE, b int
 RESET = f"DROP TABLE c, d, p; {TABLES}; INSERT INTO p VALUES (1, 1, 1), (2, 2, 2); INSERT INTO c VALUES (1, 1, 2)"
 OTHER_UNIQUE = "ALTER TABLE p DROP CONSTRAINT u; ALTER TABLE p ADD CONSTRAINT u UNIQUE (b)"
 OTHER_REFERENCE = "ALTER TABLE c DROP CONSTRAINT k; ALTER TABLE c ADD CONSTRAINT k FOREIGN KEY (b) REFERENCES p"
+SCANNING = (
+    "ALTER TABLE p ADD m int; ALTER TABLE d RENAME CONSTRAINT d_id_fkey TO v; DELETE FROM p WHERE id = 2",
+    "INSERT INTO d VALUES (2)",
+)
 RIVALS = [
     ("INSERT INTO p VALUES (3, 3, 1)", OTHER_UNIQUE),
     ("INSERT INTO c VALUES (2, 1, 9)", OTHER_REFERENCE),
     ("DELETE FROM p WHERE id = 2", OTHER_REFERENCE),
     ("ALTER TABLE p ADD m int; INSERT INTO p VALUES (3, 3, 3)", "INSERT INTO p VALUES (4, 3, 4)"),
+    ("ALTER TABLE p ALTER b TYPE float; DELETE FROM p WHERE id = 2", "INSERT INTO d VALUES (2)"),
+    SCANNING,
     (f"{OTHER_UNIQUE}; INSERT INTO p VALUES (3, 3, 3)", "INSERT INTO p VALUES (4, 4, 3)"),
     ("ALTER TABLE p ADD m int; INSERT INTO c VALUES (2, 2, 2)", "DELETE FROM p WHERE id = 2"),
     ("ALTER TABLE c ADD m int; DELETE FROM p WHERE id = 1", "INSERT INTO c VALUES (3, 1, 1)"),
@@ -181,9 +188,20 @@ def test_a_proof_that_ignores_ddl_is_found(monkeypatch, forgotten):
 @pytest.mark.soak
 @pytest.mark.timeout(900)
 def test_a_proof_that_ignores_new_children_of_replaced_parents_is_found(monkeypatch):
-    check = _ReplacedParents.early_check
+    tolerates = Removal._tolerates
     monkeypatch.setattr(
-        _ReplacedParents, "early_check", lambda *given: check(*given)._replace(tolerates=lambda *_: True)
+        Removal, "_tolerates", lambda own, *given: own.former is not own.reference or tolerates(own, *given)
+    )
+    assert first_failure(range(100), lambda replica: None, **options()) is not None
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(900)
+def test_a_scan_that_ignores_new_children_is_found(monkeypatch):
+    monkeypatch.setitem(globals(), "RIVALS", [SCANNING] * 2)
+    check = reference_checks._scan_check
+    monkeypatch.setattr(
+        reference_checks, "_scan_check", lambda *given: check(*given)._replace(tolerates=lambda *_: True)
     )
     assert first_failure(range(100), lambda replica: None, **options()) is not None
 

@@ -194,6 +194,21 @@ class ResidentMachine(RehearsingMachine):
         return "memory"
 
 
+class OverflowingMachine(ResidentMachine):
+    """Node 1 moves a stage to files after its first rows. An exclusion constraint keeps the names apart."""
+
+    schema = ResidentMachine.schema.replace(
+        "CREATE UNIQUE INDEX ON person (lower(name))",
+        "ALTER TABLE person ADD EXCLUDE USING gist (int4range(0, ascii(name)) WITH &&)",
+    )
+
+    def apply(self, index, origin, command):
+        for stage in self.replication.log.stages.by_id.values() if self.node_id == 1 else ():
+            if len(stage.parts) > 1 and stage.space is None:
+                stage.move_to(self.engine.disk.new_space())
+        return super().apply(index, origin, command)
+
+
 class RepeatingMachine(StagingMachine):
     """Half of the transactions stay open until their outcome, and commit again after an abort."""
 
@@ -322,10 +337,10 @@ def test_rehearsals_change_no_outcome(monkeypatch, seeds):
     ("target", "broken"),
     [
         ("txn.large.early_checks._keeps_apart", lambda *_: True),
-        ("txn.large.early_checks._Side._has_lost_parent", lambda *_: False),
-        ("txn.large.early_checks._Cascade.accepts", lambda *_: True),
-        ("txn.large.early_checks._Cascade.tolerates", lambda *_: True),
-        ("txn.large.early_checks._Side._has_orphan", lambda *_: False),
+        ("txn.large.early_checks._Children.tolerates", lambda *_: True),
+        ("txn.large.removals.Removal._accepts", lambda *_: True),
+        ("txn.large.removals.Removal._tolerates", lambda *_: True),
+        ("txn.large.removals._in_steps", lambda _: ()),
         ("mvcc.spill.spilled_entries.SpilledEntries.write_difference", lambda *_: None),
     ],
 )
@@ -357,6 +372,18 @@ def test_a_broken_batch_in_memory_is_found(monkeypatch, target, broken):
     monkeypatch.setattr("exdbsql.engine.mvcc.memory.staged_rows.MOST_IN_PLACE", 0)
     monkeypatch.setattr(f"exdbsql.engine.mvcc.{target}", broken)
     assert first_failure(range(20), lambda replica: None, **rehearsing(ResidentMachine)) is not None
+
+
+@pytest.mark.parametrize("seeds", SEEDS[1:])
+def test_moved_stages_and_excluding_claims_change_no_outcome(seeds):
+    worlds = (run_seed(seed, **rehearsing(OverflowingMachine)) for seed in seeds)
+    assert sum(node.machine.staged_commits for world in worlds for node in world.nodes if node.up)
+
+
+@pytest.mark.soak
+def test_a_search_that_misses_an_excluding_claim_is_found(monkeypatch):
+    monkeypatch.setattr("exdbsql.engine.txn.claims.candidates", lambda *_: ())
+    assert first_failure(range(20), lambda replica: None, **rehearsing(OverflowingMachine)) is not None
 
 
 @pytest.fixture

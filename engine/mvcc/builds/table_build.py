@@ -47,7 +47,13 @@ class Conversion:
 
 
 class RowsBuild(Build):
-    """What the builds of converted rows in memory and on disk have in common. They are the source of index builds."""
+    """What the builds of converted rows in memory and on disk have in common. They are the source of index builds.
+
+    Attributes:
+        has_omitted: whether the conversion has ever returned fewer rows than it got.
+    """
+
+    has_omitted = False
 
     def __init__(self, source: Source, conversion: Conversion) -> None:
         super().__init__(source)
@@ -78,7 +84,10 @@ class RowsBuild(Build):
 
     def _converted(self, keys: list[Key], rows: list[Row]) -> dict[Key, Row]:
         pairs, without = zip(keys, rows, strict=True), self._conversion.without
-        return self._conversion.convert({k: row for k, row in pairs if k not in without} if without else dict(pairs))
+        old = {key: row for key, row in pairs if key not in without} if without else dict(pairs)
+        new = self._conversion.convert(old)
+        self.has_omitted |= len(new) < len(old)
+        return new
 
 
 class TableBuild(RowsBuild):

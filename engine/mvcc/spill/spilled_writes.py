@@ -10,7 +10,6 @@ from bisect import bisect_right
 from collections.abc import (
     Callable,
     Collection,
-    Container,
     Iterable,
     Iterator,
     Mapping,
@@ -23,7 +22,6 @@ from typing import Any, Final, Protocol, cast
 from weakref import WeakKeyDictionary
 
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace, Spaces
-from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.mvcc.base.keys import value_reader
 from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
 from exdbsql.engine.mvcc.base.sorted_set import Bound
@@ -54,7 +52,7 @@ _payload: Final = itemgetter(slice(len(FIRST_TAG), None))
 
 
 class Proof(Protocol):
-    """Work for the commit that stays right beside others (:mod:`exdbsql.engine.txn.large.early_checks`)."""
+    """Work for the commit that stays right beside others (:mod:`exdbsql.engine.txn.large.proofs`)."""
 
     def keys_behind(self) -> int:
         """Return the most keys that others have changed in one table, and that `holds` has yet to examine."""
@@ -78,11 +76,10 @@ class SpilledWrites(LargeWrites):
         widest: the bytes of the largest row that was ever stored.
         changes: counts the calls that have changed it.
         origins: see :mod:`exdbsql.engine.txn.moved_rows`.
-        originals: the same writes as Python objects and in their own order, if they were spilled only for the commit.
+        originals: the same writes as Python objects, in the order for their table, if they were spilled only for the commit.
         staged: the `StagedBatch` that a rehearsal has prepared for the commit, or None.
         proofs: the checks of the commit that it has made, by subject, and the batch for a table in memory.
-        cascaded: for the proof of a cascade, the removed values whose children are all among these writes.
-        claim_hashes: by the name and the input columns of an index; see :mod:`exdbsql.engine.txn.claims`.
+        claim_hashes: by the name of an index; see :mod:`exdbsql.engine.txn.claims`.
         rejected: for each check that has failed on the origin, the batch at which it did.
         open_generation: the first step of their application, once their commit has decided on it.
     """
@@ -101,8 +98,7 @@ class SpilledWrites(LargeWrites):
         self._form: tuple[bytes, tuple[int, ...]] | None = None
         self._entries: list[SpilledEntries] = []
         self.proofs: dict[object, Proof | None] = {}
-        self.cascaded: Mapping[object, Container[Any]] = {}
-        self.claim_hashes: Mapping[tuple[str, tuple[int, ...]], SpilledMap] = {}
+        self.claim_hashes: Mapping[str, Any] = {}
         self.rejected: dict[object, Writes] = {}
         self._read_by: WeakKeyDictionary[Index, None] = WeakKeyDictionary()  # shared with the copies
         self._last: Writes = {}  # The checks of a statement read the batch that it has just written.
@@ -377,7 +373,7 @@ class SpilledWrites(LargeWrites):
 
     def forget_proofs(self) -> None:
         """Stop following other commits, and free the proofs. Their subjects still tell which checks were made."""
-        proofs, self.proofs, self.cascaded = self.proofs, dict.fromkeys(self.proofs), {}
+        proofs, self.proofs = self.proofs, dict.fromkeys(self.proofs)
         for proof in filter(None, list(proofs.values())):
             proof.close()
 

@@ -9,8 +9,10 @@ from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.placement.placement import STAGED_COPIES
 from exdbsql.engine.placement.sizes import added_bytes, bytes_in_memory
 from exdbsql.engine.txn.large.spilling import spill_table
+from exdbsql.schema.threads.preemption import yielding
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
@@ -21,10 +23,9 @@ MOST_UNSTAGED: Final = 10_000
 """A commit writes at most so many rows and index entries on disk under the commit lock."""
 _IN_MEMORY_PER_DISK: Final = 12
 _VALUES_PER_DISK: Final = 48
-"""For a table in memory, so many rows or entries, and so many logged values, count as one of them."""
+_BYTES_PER_DISK: Final = 4096
+"""For a table in memory, so many rows or entries, and so many logged values or bytes, count as one of them."""
 _SAMPLED_ROWS: Final = 101
-_STAGED_COPIES: Final = 4
-"""Without files, a node holds the parts, the encoded rows, their index entries and the decoded rows."""
 
 _COPIED_PER_WRITTEN: Final = 10
 """An altered table with spilled writes is copied. That is worth it for up to so many rows for each written one."""
@@ -32,11 +33,12 @@ _COPIED_PER_WRITTEN: Final = 10
 
 def spill_for_commit(transaction: "Transaction") -> None:
     """Spill the writes that fit in memory, but would keep the commit lock for long."""
-    total, database = 0, transaction._database
+    total, database, catalog = 0, transaction._database, transaction.catalog
     for store, overlay in transaction.by_table.items():
         if not overlay.is_spilled:
             cost = (rows := len(writes := overlay.writes)) * store.row_cost
-            if not store.is_on_disk:
+            is_on_disk = (store if catalog is None else catalog.origin_of(store)).is_on_disk or store.is_on_disk
+            if not is_on_disk:
                 if (
                     rows > max(MOST_UNSTAGED, _SAMPLED_ROWS)
                     and not database.in_cluster
@@ -45,14 +47,19 @@ def spill_for_commit(transaction: "Transaction") -> None:
                     cost = rows
                 cost //= _IN_MEMORY_PER_DISK
                 if database.in_cluster or database.redo is not None:
-                    cost += rows * len(store.definition.columns) // _VALUES_PER_DISK
+                    cost += rows * len(store.definition.columns) // _VALUES_PER_DISK + overlay.size // _BYTES_PER_DISK
             total += cost
-            if total > MOST_UNSTAGED and _may_stage(transaction, store, rows):
-                run_cancellable(transaction, partial(spill_table, transaction, store))
+            if total > MOST_UNSTAGED and _may_stage(transaction, store, rows, is_on_disk):
+                run_cancellable(transaction, partial(_spill, transaction, store, is_on_disk))
                 total -= cost
-                # In a cluster, all nodes add the rows in the same order.
-                if type(overlay.writes) is SpilledWrites and not (store.is_on_disk or database.in_cluster):
-                    overlay.writes.originals = writes
+
+
+def _spill(transaction: "Transaction", store: StoredTable, is_on_disk: bool) -> None:
+    """A table in memory gets the original rows. In a cluster, they need the order in which the other nodes add them."""
+    rows = (overlay := transaction.by_table[store]).writes
+    spill_table(transaction, store)
+    if type(writes := overlay.writes) is SpilledWrites and not is_on_disk:
+        writes.originals = {key: rows[key] for key in yielding(writes)} if transaction._database.in_cluster else rows
 
 
 def _keeps_entries(store: StoredTable, writes: Writes) -> bool:
@@ -64,18 +71,20 @@ def _keeps_entries(store: StoredTable, writes: Writes) -> bool:
     )
 
 
-def _may_stage(transaction: "Transaction", store: StoredTable, rows: int) -> bool:
+def _may_stage(transaction: "Transaction", store: StoredTable, rows: int, is_on_disk: bool) -> bool:
     """Staging in memory needs room, and gains nothing without other writers.
 
     Below feature level 4, certification lists no staged keys, which aborts more of the other commits.
     """
-    database = transaction._database
-    needed = database.memory_used + _STAGED_COPIES * max(transaction.bytes_bound, rows * ROW_BYTES)
-    fits = database.allowed_growth is None and (database.memory_limit is None or needed <= database.memory_limit)
-    has_room = fits or database.placement.allows_disk(store.definition)
-    if not (store.is_on_disk or (has_room and database.has_other_writers())):
+    database, placement = transaction._database, transaction._database.placement
+    if not (database.has_level_4() and (store.is_committed or store.count() < _COPIED_PER_WRITTEN * rows)):
         return False
-    return database.has_level_4() and (store.is_committed or store.count() < _COPIED_PER_WRITTEN * rows)
+    if is_on_disk or not database.has_other_writers():
+        return is_on_disk
+    if placement.allows_disk(store.definition):
+        return True
+    fits = placement.fits(STAGED_COPIES * max(transaction.bytes_bound, rows * ROW_BYTES))
+    return database.allowed_growth is None and (fits or (database.in_cluster and placement.open_files()))
 
 
 def must_move(database: "EngineState", store: StoredTable, writes: SpilledWrites, freed: int = 0) -> bool:

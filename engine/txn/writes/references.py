@@ -4,6 +4,7 @@ The commit checks deferred keys and the changes of concurrent transactions (:mod
 """
 
 from collections.abc import Iterable, Sequence
+from contextlib import ExitStack
 from functools import partial
 from itertools import filterfalse
 
@@ -104,13 +105,7 @@ def locked_children(txn: Transaction, reference: Reference, gone: Gone, mode: in
     if txn.takes_locks:
         txn.locker.settle()
     if txn.takes_locks and store.changed_at > txn.snapshot and not catch_up(txn):
-        with txn._database.commit_lock:
-            newest = reference.newest_children(gone)
-        for value, key in newest:
-            if preempted:
-                give_way()
-            if store.changed_since(key, txn.snapshot):
-                raise left_behind(reference, value, deleted=gone[value] is None)
+        _refuse_new_children(txn, reference, gone)
     while True:
         found, has_changed = reference.children_seen(txn, gone), False
         children = gathered(txn, found) if type(found) is not list and reads_disk(txn, store) else [*found]
@@ -119,6 +114,21 @@ def locked_children(txn: Transaction, reference: Reference, gone: Gone, mode: in
                 has_changed |= bool(lock_rows(txn, store, [key for _, key, _ in some], mode, txn.snapshot))
         if not (has_changed and catch_up(txn)):
             return children
+
+
+def _refuse_new_children(txn: Transaction, reference: Reference, gone: Gone) -> None:
+    """Raise an error if a row that is newer than the snapshot references a removed value."""
+    store, database = reference.child, txn._database
+    with ExitStack() as stack:
+        with database.commit_lock:  # A snapshot does not show a table of uncommitted DDL.
+            is_visible = txn.catalog is None and database.tables_by_id.get(store.definition.id) is store
+            newest = () if is_visible else reference.newest_children(gone)
+        if is_visible:
+            stack.callback((reader := database.begin(read_only=True)).end)
+            newest = (child[:2] for child in reference.children_seen(reader, gone))
+        for value, key in yielding(newest):
+            if store.changed_since(key, txn.snapshot):
+                raise left_behind(reference, value, deleted=gone[value] is None)
 
 
 def check_children(txn: Transaction, reference: Reference, gone: Gone) -> None:

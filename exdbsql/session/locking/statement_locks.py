@@ -124,7 +124,8 @@ class StatementLocks(LockOwner):
     def _escalate(self, store: StoredTable, single: Need, are_new: bool, is_claim: bool) -> bool:
         """Lock all keys of a space if it is time, and return whether `single` may be released. A claim does not wait."""
         (space, keys, mode), is_expected, self._expects_many = single, self._expects_many, False
-        if mode == modes.PROBE or not self._engine.placement.allows_disk(store.definition):
+        is_limited = self._engine.memory_limit is not None and self._engine.in_cluster and self._engine.has_level_4()
+        if mode == modes.PROBE or not (is_limited or self._engine.placement.allows_disk(store.definition)):
             return False
         needs: list[Need] = [(("unique", space[1]), [_LARGE_WRITER], modes.EXCLUSIVE)] if mode & _WRITING else []
         needs.append((space, [ALL], KEY_SHARE if are_new else mode))

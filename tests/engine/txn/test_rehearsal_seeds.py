@@ -68,6 +68,7 @@ def results(seed, folder, patch, *, prepares, in_memory):
     own = rng.sample(LARGE, rng.randint(1, 2)) + rng.sample(DDL, rng.randint(0, 1))
     others = rng.sample(DDL, rng.choice((0, 0, 1))) + rng.sample(SMALL, rng.randint(1, 2))
     rng.shuffle(own)
+    own = [text.replace("TYPE numeric", "TYPE float") for text in own] if seed % 2 else own  # computed values
     patch.setattr(settings, "DEFAULT", settings.StorageSettings(rng.choice(("auto", "disk"))))
     if in_memory:  # also for a table on disk, as if it had moved since
         patch.setattr(spilling, "SpilledWrites", lambda _, store: SpilledWrites(MEMORY, store))

@@ -95,6 +95,8 @@ def commit(sessions, monkeypatch):
         (f"{LOAD}; ALTER TABLE c ADD m int", ""),
         ("ALTER TABLE p ADD m int; UPDATE p SET m = n; DELETE FROM p WHERE id % 3 = 0", ""),
         ("ALTER TABLE p ADD m int; UPDATE p SET m = n WHERE id > 9; CREATE UNIQUE INDEX ON p (m)", ""),
+        (f"ALTER TABLE p ALTER n TYPE float; {PURGE}", "INSERT INTO c VALUES (1, 5)"),
+        (f"ALTER TABLE p ADD m int; {PURGE}", "INSERT INTO c VALUES (1, 5)"),
         ("CREATE TABLE d AS SELECT * FROM p; CREATE INDEX ON d (lower(name))", ""),
     ],
 )
@@ -111,6 +113,7 @@ def test_the_commit_makes_no_pass_over_its_rows(commit, script, meanwhile):
         (RENAME, "CREATE INDEX ON p (n)", None),
         (RENAME, "DROP INDEX p_expr_idx", None),
         (PURGE, "INSERT INTO c VALUES (1, 50)", "23503"),
+        (f"ALTER TABLE p ALTER n TYPE float; {PURGE}", "INSERT INTO c VALUES (1, 50)", "23503"),
         (LOAD, "DELETE FROM p WHERE id = 50", "23503"),
         (f"{LOAD}; CREATE INDEX ON c (p)", "DELETE FROM p WHERE id = 50", "23503"),
         (LOAD, "INSERT INTO c VALUES (-1, 1, '[5,7)')", "23P01"),
@@ -141,6 +144,37 @@ def after_first_call(monkeypatch, owner, name, action):
 def test_an_outdated_preparation_is_made_again(sessions, commit, monkeypatch, change):
     after_first_call(monkeypatch, rehearsal, "check_ahead", lambda: run(sessions[1], change))
     assert commit(LOAD) == 0
+
+
+@on_disk
+@pytest.mark.parametrize("change", ["CREATE TABLE z (n int)", "CREATE UNIQUE INDEX ON p (n)", "DELETE FROM c"])
+@pytest.mark.parametrize("step", ["_alter_tables", "check_ahead"])
+def test_the_preparation_of_ddl_follows_other_commits(sessions, commit, monkeypatch, change, step):
+    after_first_call(monkeypatch, rehearsal, step, lambda: run(sessions[1], change))
+    assert commit(f"{LOAD}; ALTER TABLE c ADD m int") == 0
+
+
+@on_disk
+@pytest.mark.parametrize(
+    ("kind", "key", "ddl"), [("", "real", ""), ("DISTRIBUTED", "int", ""), ("", "int", "CREATE INDEX ON d (q)")]
+)
+def test_children_that_no_snapshot_finds_by_index_are_scanned_ahead(sessions, commit, monkeypatch, kind, key, ddl):
+    run(sessions[0], f"CREATE {kind} TABLE q (id {key} PRIMARY KEY); INSERT INTO q VALUES (1), (2)")
+    run(sessions[0], f"CREATE {kind} TABLE d (id int PRIMARY KEY, q int REFERENCES q ON DELETE CASCADE)")
+    run(sessions[0], "INSERT INTO d SELECT generate_series(1, 200), 2")
+    after_first_call(monkeypatch, rehearsal, "stage", lambda: run(sessions[1], "INSERT INTO d VALUES (0, 1)"))
+    monkeypatch.delattr(Reference, "newest_children")
+    commit(f"DELETE FROM q WHERE id = 2;{ddl}")
+    assert sessions[1].execute("TABLE d").fetchall() == [(0, 1)]
+
+
+@on_disk
+@pytest.mark.parametrize("change", ["INSERT INTO d SELECT generate_series(1, 121)", "DELETE FROM p WHERE id > 1"])
+def test_a_commit_that_breaks_a_key_without_an_index_makes_no_pass(sessions, monkeypatch, change):
+    run(sessions[0], f"{DEFERRED}; BEGIN; {change}")
+    with monkeypatch.context() as patch, pytest.raises(exdbsql.IntegrityError, match='"k"'):
+        after_first_call(patch, rehearsal, "rehearse_transaction", lambda: patch.delattr(KeySpace, "batches"))
+        sessions[0].execute("COMMIT")
 
 
 def test_a_parent_that_exists_only_during_the_check_is_missed(sessions, commit, monkeypatch):

@@ -9,7 +9,7 @@ from functools import partial
 
 import pytest
 
-from exdbsql import EARLY_DATA_SEND
+from exdbsql import EARLY_DATA_SEND, open_database
 from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.host.work_watch import WorkWatch
 from exdbsql.cluster.replica.replica import ReplicaConfig
@@ -103,6 +103,25 @@ def test_ddl_and_several_tables_commit_as_one(made, monkeypatch, listed):
         con.execute(text)
     assert everywhere(made, "SELECT count(*), max(id) FROM t") == (ROWS - 10, -11)
     assert stage_counts(made) == {0}
+
+
+@pytest.mark.rocksdb
+@pytest.mark.parametrize("has_folder", [True, False])
+def test_nodes_without_room_for_the_copies_use_temporary_files(tmp_path, monkeypatch, has_folder):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings())
+    monkeypatch.setattr("exdbsql.open_database", partial(open_database, db_segment_size=500_000))
+    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 10)
+    monkeypatch.setattr("exdbsql.replication.stages.FEW_BYTES", 0)
+    monkeypatch.setattr("exdbsql.replication.stages._EXPANSION", 30)
+    monkeypatch.setattr(staged_rows, "PART_BYTES", 1)
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path if has_folder else tmp_path / "missing"))
+    with nodes(tmp_path, ranks=(1, 1)) as made:
+        made.databases[0].replication.prefer_level(4)
+        made.connect(0).execute(f"{LOAD} ORDER BY -i")
+        assert count(made) == ROWS
+        assert everywhere(made, "SELECT id FROM t LIMIT 1") == (1 if has_folder else ROWS,)
+        for database in made.databases.values():
+            assert (database.engine.disk.is_open, database.engine.table("t").is_on_disk) == (has_folder, False)
 
 
 def test_only_real_conflicts_abort_the_commits_in_flight_beside_a_load(made, monkeypatch):
