@@ -19,6 +19,8 @@ from exdbsql.engine.txn.row_mapping import RowMapping
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import with_renamed_columns
+from exdbsql.schema.model.named_routines import named_objects
+from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.table import Column, IndexDef, Table
 from exdbsql.schema.model.table_rules import index_expressions
 
@@ -96,16 +98,17 @@ def _is_unaffected(
         return False
     if any(map(before.types.__contains__, before.types.changed_keys(made.types))):
         return False
-    has_changed_routines = any(map(before.routines.__contains__, before.routines.changed_keys(made.routines)))
-    if has_changed_routines and _may_call_routine(text, made):
+    changed = before.routines.changed_keys(made.routines)
+    if changed and not _may_reach(index, before, made).isdisjoint(changed):
         return False
     has_other_types = any(column.type.name != kept[column.name].type.name for column in columns)
     return not (has_other_types and _may_tell_text_from_varchar(text, columns, made))
 
 
-def _may_call_routine(text: str, made: Dictionary) -> bool:
-    words = text.replace('""', '"').casefold()
-    return "u&" in words or any(bare_name(name).casefold() in words for name in made.routines)
+def _may_reach(index: IndexDef, *dictionaries: Dictionary) -> set[str]:
+    """The names of the routines that the expressions of an index may call, at any depth."""
+    callers = [Routine(index.name, body=text) for text, _ in index_expressions(index)]
+    return {name for known in dictionaries for name in named_objects(known, callers)[0]}
 
 
 def _may_tell_text_from_varchar(text: str, columns: list[Column], made: Dictionary) -> bool:

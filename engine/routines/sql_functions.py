@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
+from itertools import chain
 from typing import Any, Final
 
 from exdbsql.engine.query.bind_statement import result_columns
@@ -10,18 +12,19 @@ from exdbsql.engine.query.binder.routines.routine_calls import typed_call
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.polymorphism import Polymorphism
-from exdbsql.engine.query.semantics.routine_bodies import SqlArguments, body_statements
+from exdbsql.engine.query.semantics.routine_bodies import OutdatedBodyError, SqlArguments, body_statements
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.routines.sql_results import Columns, result_expression, result_function
 from exdbsql.engine.txn.routine_host import NestedStatement, RoutineCall, RoutineFunction, RoutineHost
-from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema.errors import ConflictError, Error, NotSupportedError
 from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax.parse import is_utility, parse_statement
 from exdbsql.schema.types.pseudo_types import POLYMORPHIC, VOID
-from exdbsql.schema.types.sql_types import TEXT
+from exdbsql.schema.types.sql_types import RECORD, TEXT
 
 _TRANSACTION_CONTROL: Final = frozenset(
     {"BEGIN", "START", "COMMIT", "END", "ROLLBACK", "ABORT", "SAVEPOINT", "RELEASE"}
@@ -42,13 +45,16 @@ class _SqlFunction:
         self._statements: list[NestedStatement | None] = [None] * len(self._texts)
         self._has_result = call.result_type != VOID
         self._converter: tuple[Columns | None, Callable[[Any, Any], Any]] | None = None
+        self._successor: tuple[Dictionary, _SqlFunction] | None = None
 
-    def run(self, txn: Any, *inputs: Any) -> Any:
-        """As `RoutineFunction`."""
+    def run(self, txn: Any, *inputs: Any, first: int = 0) -> Any:
+        """As `RoutineFunction`. The statements before `first` have run."""
+        if self._successor is not None and not first and self._successor[0] is self._host.names().dictionary:
+            return self._successor[1].run(txn, *inputs)
         rows: Any = ()
         columns, place = None, 0
         try:
-            for at, statement in enumerate(self._statements):
+            for at, statement in enumerate(self._statements[first:], first):
                 if statement is None:
                     place, statement = 0, self._prepared(at)
                 place = at + 1
@@ -64,12 +70,30 @@ class _SqlFunction:
             if self._call.routine.returns_set:
                 return [convert(txn, row) for row in rows]
             return convert(txn, rows[0]) if rows else None
+        except OutdatedBodyError as outdated:
+            self._successor = outdated.dictionary, self._present(outdated.dictionary, at)
+            return self._successor[1].run(txn, *inputs, first=at)
         except Error as error:
             if error.position is not None:
                 error.internal_query, error.internal_position = error.statement, error.position
                 error.position = error.statement = None
             _add_context(error, self._call.routine, f" statement {place}" if place else " during startup")
             raise
+
+    def _present(self, dictionary: Dictionary, done: int) -> _SqlFunction:
+        """The routine as a dictionary has it, if it can continue this call after `done` statements. Else raise 40001."""
+        call, old = self._call, self._call.routine
+        for new in (one for one in chain(*dictionary.routines.values()) if dictionary.oid_of.routine(one) == call.oid):
+            now = typed_call(dictionary, new, Polymorphism(None, TEXT))
+            function = _SqlFunction(call._replace(routine=new), self._host)
+            has_same_types = now.argument_types == call.argument_types and now.result_type in (call.result_type, RECORD)
+            has_same_options = now.owner == call.owner and replace(new, name=old.name, body=old.body) == old
+            has_same_start = function._texts[:done] == self._texts[:done] and len(function._texts) > done
+            if has_same_types and has_same_options and has_same_start:
+                return function
+        raise ConflictError(
+            f"{old.description} was changed during its call", hint="Run the transaction again."
+        ) from None
 
     def _prepared(self, at: int) -> NestedStatement:
         routine, text = self._call.routine, self._texts[at]

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.schema.errors import Error
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.triggers import Event, Trigger
@@ -32,6 +33,7 @@ class RoutineCall(NamedTuple):
         result_type: of the value or of each element of a set. A record type has its attributes if they are known.
         is_support: whether an aggregate makes the call. Its owner then needs EXECUTE, and not the current role.
         collation: the user-defined collation of the call, which its text arguments have in the body.
+        oid, owner: those of the routine in the dictionary that had this definition. DDL may change it during the call.
     """
 
     routine: Routine
@@ -39,6 +41,8 @@ class RoutineCall(NamedTuple):
     result_type: SqlType
     is_support: bool = False
     collation: str | None = None
+    oid: int = 0
+    owner: str = ""
 
     def collation_of(self, declared: SqlType) -> str | None:
         """The collation of an argument of a type."""
@@ -93,6 +97,10 @@ class Variables(Protocol):
     def numbered(self, number: int) -> Variable | None:
         """The variable ``$number``."""
         ...
+
+    def check_text(self, dictionary: Dictionary) -> None:
+        """Raise an error if the statement's text may mean something else in a dictionary."""
+        return
 
 
 class NestedStatement(Protocol):

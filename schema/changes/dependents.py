@@ -90,6 +90,7 @@ def candidates(before: Dictionary, changes: Changes) -> set[Entry]:
     terms += [term for name in routines for term in terms_for(Ref("routine", name))]
     terms += [("columns", name) for name in changes.constrained]
     found = {one for one in before.dependents(*terms) if one[0] != "indexes"}
+    found.update(("routines", ref.name) for ref in changes.renamed if ref.kind == "routine")  # It qualifies arguments.
     found.update(("indexes", name) for term in terms for name in before.references.keys(term, "indexes"))
     # Rows and labels reach a text through any view, column, field or result that can have them.
     todo = [term for name in changes.reshaped for term in terms_for(Ref("relation", name))]

@@ -24,7 +24,7 @@ class Callee:
         (self._compile_isolated,) = _isolated_compilers  # An index would hide a later failure.
         self._call = call
         self._dictionary = dictionary
-        self._routines = dictionary.routines
+        self._routines, self._access = dictionary.routines, dictionary.access
         self._without_session: RoutineFunction | None = None
 
     def find(self, txn: Any, found: list[RoutineFunction | None], role: str = "") -> RoutineFunction:
@@ -43,11 +43,12 @@ class Callee:
 
     def _current(self, dictionary: Dictionary) -> RoutineCall:
         """The call with the routine's present definition. The code of a table's constraints outlives its replacement."""
-        if dictionary.routines is not self._routines:
-            self._routines, old = dictionary.routines, self._call.routine
+        if dictionary.routines is not self._routines or dictionary.access is not self._access:
+            self._routines, self._access, old = dictionary.routines, dictionary.access, self._call.routine
+            owner = dictionary.access.acl(old.key).owner
             for routine in dictionary.routines.get(old.name, ()):
-                if routine is not old and routine.signature == old.signature:
-                    self._call = self._call._replace(routine=routine)
+                if routine.signature == old.signature and (routine is not old or owner != self._call.owner):
+                    self._call = self._call._replace(routine=routine, owner=owner)
         return self._call
 
 

@@ -15,7 +15,7 @@ from exdbsql.engine.query.prepare import Bound
 from exdbsql.engine.query.prepared import record_shape
 from exdbsql.engine.txn.routine_host import Columns, Variable, Variables
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.isolation.lock_modes import TableLocks
 from exdbsql.schema.lexer.statements import first_keywords
@@ -99,7 +99,15 @@ class NestedPlan:
             bound = cache.planner.prepare(self.sql)  # texts that differ only in literals share a plan
             if not bound.statement.slots:
                 return bound, ()
-        return cache.planner.prepare_nested(self.sql, self._variables, self._tables, self.uses, self._results)
+        try:
+            bound, uses = cache.planner.prepare_nested(
+                self.sql, self._variables, self._tables, self.uses, self._results
+            )
+        except Error:
+            self._variables.check_text(cache.planner.current().database.dictionary)
+            raise
+        self._variables.check_text(bound.dictionary)
+        return bound, uses
 
     @property
     def shape(self) -> Shape:

@@ -393,3 +393,32 @@ def test_select_into_by_key_locks_its_row(s):
     s.run(s.one, "BEGIN", "DO $$ DECLARE v integer; BEGIN SELECT n INTO v FROM c WHERE id = 2 FOR UPDATE; END $$")
     s.run(s.one, "DO $$ DECLARE v integer; BEGIN SELECT n INTO v FROM c WHERE id = 3 FOR UPDATE SKIP LOCKED; END $$")
     assert s.run(s.two, "SELECT id FROM c FOR UPDATE SKIP LOCKED") == [(1,)]
+
+
+def test_a_waiting_call_follows_the_ddl_that_it_has_waited_for(s):
+    one, two = s.one, s.two
+    s.run(one, "INSERT INTO item (n) SELECT generate_series(1, 5)")
+    body = "INSERT INTO log VALUES ($1); DELETE FROM item WHERE id = ref"
+    s.run(one, f"CREATE FUNCTION remove(ref int) RETURNS void BEGIN ATOMIC {body}; END")
+    changes = [
+        ["ALTER TABLE item ADD ref serial"],
+        ["ALTER TABLE item RENAME id TO number"],
+        ["ALTER TABLE item RENAME TO thing", "ALTER FUNCTION remove RENAME TO erase"],
+    ]
+    for at, statements in enumerate(changes, 1):
+        s.run(one, "BEGIN", *statements)
+        finish = s.blocked(two, f"SELECT remove({at} * n) FROM generate_series(1, -1, -2) n")
+        s.run(one, "COMMIT")
+        finish()
+    assert s.run(one, "SELECT n FROM thing ORDER BY n") == [(4,), (5,)]
+    assert s.run(one, "SELECT count(*) FROM log") == [(6,)]
+
+
+def test_a_waiting_call_does_not_mix_two_bodies(s):
+    create = "CREATE OR REPLACE PROCEDURE p() BEGIN ATOMIC INSERT INTO log VALUES ({0}); UPDATE c SET n = {0}; END"
+    s.run(s.one, create.format(1), "BEGIN", "ALTER TABLE c ADD m int", create.format(2))
+    s.run(s.two, "BEGIN")
+    finish = s.blocked(s.two, "CALL p()")
+    s.run(s.one, "COMMIT")
+    with pytest.raises(exdbsql.ConflictError, match="changed during its call"):
+        finish()

@@ -77,3 +77,11 @@ def test_a_refresh_leaves_the_settings_unchanged(log_in):
     admin = log_in("exdb")
     admin.run("REFRESH MATERIALIZED VIEW m")
     assert admin.run("SELECT *, current_schema FROM m")[1] == [("x", "public")]
+
+
+@pytest.mark.parametrize("change", ["ALTER FUNCTION who RENAME TO whom", "DROP FUNCTION who"])
+def test_a_security_definer_that_loses_its_name_keeps_its_owner(log_in, change):
+    ann = log_in("ann")
+    body = f"BEGIN IF n = 1 THEN {change}; END IF; RETURN current_user; END"
+    ann.run(f"CREATE FUNCTION who(n int) RETURNS text SECURITY DEFINER LANGUAGE plpgsql AS '{body}'")
+    assert ann.run("SELECT who(n) FROM generate_series(1, 2) n")[1] == [("ann",), ("ann",)]

@@ -128,8 +128,11 @@ def typed_call(dictionary: Dictionary, routine: Routine, types: Polymorphism) ->
     outputs = [(one.name, kind) for one, kind in pairs if one.mode in ("out", "inout", "table")]
     if len(outputs) > 1 or (outputs and routine.kind == "procedure"):
         fields = ((name or f"column{at}", base_and_domain(kind)[0]) for at, (name, kind) in enumerate(outputs, 1))
-        return RoutineCall(routine, kinds, record_of(fields))
-    return RoutineCall(routine, kinds, types.actual(routine_type(dictionary, routine.result)))
+        result = record_of(fields)
+    else:
+        result = types.actual(routine_type(dictionary, routine.result))
+    oid, owner = dictionary.oid_of.routine(routine), dictionary.access.acl(routine.key).owner
+    return RoutineCall(routine, kinds, result, oid=oid, owner=owner)
 
 
 def _converted(context: StatementContext, node: syntax.Node, arg: Expr, declared: SqlType) -> Expr:

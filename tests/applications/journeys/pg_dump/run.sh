@@ -46,3 +46,8 @@ for mode in --single-transaction --jobs=2; do
     use_node 2
     text_of copy | diff wanted -
 done
+
+# A plain dump of orphans cannot be restored, and the run after an upgrade restores one.
+for database in "$PGDATABASE" copy; do
+    PGDATABASE=$database sql -c 'DELETE FROM hive WHERE keeper <= 3'
+done
