@@ -340,7 +340,7 @@ def test_rehearsals_change_no_outcome(monkeypatch, seeds):
         ("txn.large.early_checks._Children.tolerates", lambda *_: True),
         ("txn.large.removals.Removal._accepts", lambda *_: True),
         ("txn.large.removals.Removal._tolerates", lambda *_: True),
-        ("txn.large.removals._in_steps", lambda _: ()),
+        ("txn.large.removals.in_steps", lambda _: ()),
         ("mvcc.spill.spilled_entries.SpilledEntries.write_difference", lambda *_: None),
     ],
 )

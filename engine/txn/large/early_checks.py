@@ -5,7 +5,7 @@ from contextlib import closing
 from functools import partial
 from itertools import groupby, repeat
 from operator import itemgetter
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.builds.builder import Rehearsal
 from exdbsql.engine.disk.spilled_map import SpilledMap
@@ -19,11 +19,14 @@ from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import made_values, new_orphans, relied_on, removal_of, subject_of
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Waivers
 from exdbsql.engine.txn.large.proofs import Check, Known, Proof, Proofs
-from exdbsql.engine.txn.large.removals import Removal
+from exdbsql.engine.txn.large.removals import Removal, in_steps
 from exdbsql.schema.model.table import REPLICATED
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
+
+_SEARCHES_PER_STEP: Final = 16
+"""A row under an exclusion constraint takes many range reads."""
 
 
 def check_ahead(
@@ -85,7 +88,8 @@ def _index_check(store: StoredTable, index: Index, writes: SpilledWrites, passed
     is_distinct = version > passed_at and index.unique and not writes.entries(index).has_repeats()
     if is_distinct and not (store.count() or index.is_computed):
         passed_at = version
-    return Check(index.name, (store,), accepts, partial(_keeps_apart, index), passed_at)
+    batches = in_steps(iter(writes.items()), _SEARCHES_PER_STEP) if isinstance(index, ExclusionIndex) else None
+    return Check(index.name, (store,), accepts, partial(_keeps_apart, index), passed_at, batches=batches)
 
 
 def _keeps_apart(index: Index, writes: SpilledWrites, table: StoredTable, former: Writes) -> bool:

@@ -101,7 +101,7 @@ class Removal(NamedTuple):
             if has_index and is_visible:
                 reader = database.begin(read_only=True)
                 try:
-                    yield from _in_steps(item[1:] for item in reference.children_seen(reader, values))
+                    yield from in_steps(item[1:] for item in reference.children_seen(reader, values))
                 finally:
                     reader.end()
             elif has_index and type(self.children) is not SpilledWrites:  # There are few, unless the commit fails.
@@ -116,9 +116,10 @@ class Removal(NamedTuple):
 def all_rows(table: StoredTable) -> Generator[Writes, None, None]:
     """Yield in short batches the rows that a table has when the first is requested."""
     for batch in batches_of(table.rows_at()):
-        yield from _in_steps(iter(batch.items()))
+        yield from in_steps(iter(batch.items()))
 
 
-def _in_steps(items: Iterator[tuple[Key, Row]]) -> Iterator[Writes]:
-    while batch := dict(islice(items, KEYS_PER_STEP)):
+def in_steps(items: Iterator[tuple[Key, Row | None]], size: int = KEYS_PER_STEP) -> Generator[Writes, None, None]:
+    """Yield items in batches that keep the commit lock briefly."""
+    while batch := dict(islice(items, size)):
         yield batch
