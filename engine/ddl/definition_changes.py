@@ -12,6 +12,7 @@ from exdbsql.schema.model.ddl_statements import (
     AlterRoutine,
     AlterSchema,
     AlterTable,
+    CreateRoutine,
     DdlStatement,
     SetSchema,
 )
@@ -75,8 +76,8 @@ def _adds_generated(before: Table, after: Table) -> bool:
 
 
 def only_renames(step: DdlStatement) -> bool:
-    """Whether an action only renames something, and so needs no row validation."""
-    if isinstance(step, (SetSchema, AlterSchema, AlterDatabase, AlterRoutine, AlterObject)):
+    """Whether an action only changes names or the spelling of calls, and so needs no row validation."""
+    if isinstance(step, (SetSchema, AlterSchema, AlterDatabase, AlterRoutine, AlterObject, CreateRoutine)):
         return True
     return isinstance(step, AlterTable) and all(
         isinstance(action, RenameColumn | RenameConstraint | RenameTable) for action in step.actions

@@ -91,7 +91,7 @@ class _Texts:
         return with_texts(part, value, lambda one: self._rewrite(one, self._known))
 
     def domain(self, domain: Domain, sets_default: bool, added: Iterable[DomainCheck]) -> Any:
-        written = {check.name for check in added} | ({""} if sets_default else set())
+        written = {check.name for check in added} | ({""} if sets_default else set())  # A default has no name.
         return with_texts(
             "types", domain, lambda one: self._rewrite(one, self._known) if one.member in written else one.text
         )

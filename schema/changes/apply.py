@@ -40,7 +40,7 @@ from exdbsql.schema.changes.range_changes import with_multiranges, without_const
 from exdbsql.schema.changes.schema_objects import OBJECT_CHANGES
 from exdbsql.schema.changes.statistics_changes import with_current_statistics
 from exdbsql.schema.changes.table_changes import create_table, drop_tables
-from exdbsql.schema.changes.type_rules import require_only_enums
+from exdbsql.schema.changes.type_rules import require_independent_domain
 from exdbsql.schema.changes.view_options import set_view_options
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model import ddl_statements as ddl
@@ -131,7 +131,7 @@ def _applied(dictionary: Dictionary, stmt: DdlStatement) -> Dictionary:
         return steps.dictionary
     authorize_ddl(dictionary, stmt)
     if isinstance(stmt, CreateDomain | AlterDomain):
-        require_only_enums(dictionary, stmt.new if isinstance(stmt, AlterDomain) else stmt.type)
+        require_independent_domain(dictionary, stmt.new if isinstance(stmt, AlterDomain) else stmt.type)
     if type(stmt) is DropType and dictionary.routines:
         stmt = replace(stmt, names=with_multiranges(dictionary, stmt.names))
         dictionary = without_constructors(dictionary, stmt.names, cascade=stmt.cascade)

@@ -120,7 +120,7 @@ def other_types(dictionary: Dictionary, domain: SqlType) -> list[SqlType]:
     return [found for name in named if (found := find_type(dictionary, name)) and found.name not in own]
 
 
-def require_only_enums(dictionary: Dictionary, domain: SqlType) -> None:
+def require_independent_domain(dictionary: Dictionary, domain: SqlType) -> None:
     """Relations and other kinds of types could come to contain the domain itself (0A000)."""
     if any(referenced_relations(one.text) for one in texts_of("types", domain)):
         raise NotSupportedError("a sequence or another relation in the definition of a domain is not supported")

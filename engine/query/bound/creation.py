@@ -36,7 +36,7 @@ from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.operators import OTHER
 from exdbsql.schema.syntax.spans import Span, operand_start, operator_site
-from exdbsql.schema.versioning.overrides import in_startup_schema, overridable
+from exdbsql.schema.versioning.overrides import overridable
 
 _ATOMS: Final = (
     syntax.ColumnRef,
@@ -51,7 +51,7 @@ _CALL_ERRORS: Final = (sqlstate.FEATURE_NOT_SUPPORTED, sqlstate.AMBIGUOUS_FUNCTI
 
 
 def with_bound_definitions(
-    statement: DdlStatement, author: Author, copied: Container[tuple[str, str]] = (), kept: Container[str] = ()
+    statement: DdlStatement, author: Author, copied: Container[tuple[str, str]] = (), *, keeps_strings: bool = False
 ) -> DdlStatement:
     """The statement with texts that mean in every session what they mean to their author.
 
@@ -62,13 +62,13 @@ def with_bound_definitions(
         statement: a result of `resolved_ddl`.
         author: its session.
         copied: the member's name and the text of those that come from stored definitions.
-        kept: the strings that stay as written in a start-up schema, as in release 0.3.0: "dates" and "names".
+        keeps_strings: dates and the names of objects stay as written.
     """
 
     def rewrite(new: StoredText, known: Dictionary) -> str:
         if (bare_name(new.member), new.text) in copied or not _may_depend_on(author.names, new):
             return new.text
-        return deeply(lambda: _printed(_bound(new, known, author), author.names, kept if in_startup_schema() else ()))
+        return deeply(lambda: _printed(_bound(new, known, author), author.names, keeps_strings))
 
     return with_new_texts(statement, author.names.dictionary, rewrite)
 
@@ -91,15 +91,14 @@ def _bound(new: StoredText, known: Dictionary, author: Author) -> BoundDefinitio
     return BoundDefinition(new, known, Author(Names(known, author.names.path)))
 
 
-def _printed(bound: BoundDefinition, author: Names, kept: Container[str]) -> str:
+def _printed(bound: BoundDefinition, author: Names, keeps_strings: bool) -> str:
     new = bound.stored
     if error := bound.error:
         error.position = error.statement = None
         if error.sqlstate in _CALL_ERRORS and author.dictionary.routines:
             raise error
     edits = _functions(bound, author)
-    edits |= {} if "dates" in kept else date_edits(bound)
-    edits |= {} if "names" in kept else name_edits(bound, author)
+    edits |= {} if keeps_strings else date_edits(bound) | name_edits(bound, author)
     for node in bound.nodes:  # An outer node comes first, and so does its opening parenthesis.
         for span, text in (
             _operator(bound, node) if isinstance(node, syntax.Operation) else field_call_edits(bound, node)

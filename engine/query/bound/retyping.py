@@ -14,19 +14,24 @@ from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.definitions.expression_checks import is_volatile
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.identifiers import quote_text
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.stored_texts import StoredText
+from exdbsql.schema.model.table import Table
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.nested_types import is_user_defined
-from exdbsql.schema.types.sql_types import BIGINT, TEXT, VARCHAR, SqlType
+from exdbsql.schema.types.sql_types import BIGINT, TEXT, TIMESTAMP, TIMESTAMPTZ, VARCHAR, SqlType
 from exdbsql.schema.types.type_names import stored_type_sql
+from exdbsql.schema.values import date_style
 
 
 def retyped_text(stored: StoredText, table: str, before: Dictionary, after: Dictionary) -> str:
     """The new text of a default, a check, a generated column or an index."""
     old, new = before.tables[table], after.tables[table]
+    if stored.place == "check" and (zoned := _with_zoned_bounds(stored, old, before, after)):
+        return zoned
     if not all(_keeps_casts(old.column(one).type, new.column(one).type) for one in referenced_columns(stored.text)):
         with suppress(DataError, NotSupportedError, ProgrammingError):
             typed = _with_implicit_casts(stored.text, table, before)
@@ -37,6 +42,22 @@ def retyped_text(stored: StoredText, table: str, before: Dictionary, after: Dict
     former = BoundDefinition(stored if stored.place == "index" else stored._replace(owner=old), before)
     text = _with_typed_strings(former, BoundDefinition(stored, after))
     return stored.text if text == stored.text or BoundDefinition(stored._replace(text=text), after).error else text
+
+
+def _with_zoned_bounds(check: StoredText, old: Table, before: Dictionary, after: Dictionary) -> str | None:
+    """If columns only get a time zone, their bounds convert in the author's zone like the rows. Checks run in UTC."""
+    types = [(old.column(one).type, after.tables[old.name].column(one).type) for one in referenced_columns(check.text)]
+    changes = {(was.unconstrained, now.unconstrained) for was, now in types if was != now}
+    if changes != {(TIMESTAMP, TIMESTAMPTZ)} or date_style.current.get().zone is None:
+        return None
+    former, bound, edits = BoundDefinition(check._replace(owner=old), before), BoundDefinition(check, after), {}
+    for start, kind in bound.log.constants.items():
+        if (former.log.constants.get(start, kind).unconstrained, kind.unconstrained) in changes:
+            token = bound.token(start)
+            with suppress(DataError):  # such as 'now'
+                moment = TIMESTAMPTZ.parse(date_style.DEFAULT.run(TIMESTAMP.format, TIMESTAMP.parse(token.value)))
+                edits[start, token.end] = quote_text(date_style.DEFAULT.run(TIMESTAMPTZ.format, moment))
+    return bound.edited(edits) if edits else None
 
 
 def _keeps_casts(old: SqlType, new: SqlType) -> bool:

@@ -79,7 +79,7 @@ def _create(
         for text in plain_statements(statement, sources, transaction.dictionary, lambda: transaction.dictionary):
             (made,) = parse_ddl(text, transaction.dictionary.all_types)
             if isinstance(made, CreateTable):
-                made = with_bound_definitions(made, Author(session.names), copied, kept=("dates", "names"))
+                made = with_bound_definitions(made, Author(session.names), copied, keeps_strings=in_startup_schema())
             if in_startup_schema():  # Release 0.3.0 also read the copied dates under the session's settings.
                 made = with_new_texts(made, transaction.dictionary, with_iso_dates)
             transaction.execute_ddl(replace(made, role=session.settings.current_user))

@@ -84,6 +84,15 @@ def test_a_rename_that_changes_a_routine_keeps_unrelated_indexes(con, copied):
     assert run(con, "SELECT u FROM renamed WHERE lower(s) = 's7'").fetchall() == [(7,)]
 
 
+def test_an_index_is_kept_if_a_changed_routine_is_not_among_its_own(con, copied):
+    run(con, "CREATE FUNCTION fee(n int) RETURNS int IMMUTABLE RETURN -n; CREATE INDEX ON t (fee(u))")
+    run(con, "CREATE FUNCTION other(x int) RETURNS int RETURN (SELECT a FROM t WHERE u = x)")
+    copied.clear()
+    run(con, "ALTER TABLE t RENAME a TO b; ALTER TABLE t ADD x int")
+    assert not any(copied)
+    assert run(con, "SELECT other(u) FROM t WHERE fee(u) = -7").fetchall() == [(7,)]
+
+
 def test_a_cast_that_changes_values_is_no_widening(con):
     run(con, "DROP INDEX e; ALTER TABLE t ALTER s TYPE text USING s::varchar(2)")
     assert run(con, "SELECT max(length(s)) FROM t").fetchone() == (2,)

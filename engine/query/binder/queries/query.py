@@ -86,7 +86,10 @@ class QueryBinder:
         return inner, settle(inner, QueryBinder(inner).bind(tree, None, inherited))
 
     def bind_materialized(self, query: str) -> tuple[StatementContext, Plan]:
-        """Like `bind_text`, with the session's Python functions and time zone. Releases stored no offsets here."""
+        """Like `bind_text`, with the session's Python functions and time zone.
+
+        The timestamps that releases stored in such a query have no time zone.
+        """
         tree, outer = parse_query(query), self.context
         inner = outer.for_stored_text(query, tree, "")
         inner.functions, inner.aggregates, inner.field_call_names = outer.functions, outer.aggregates, outer.names
