@@ -225,7 +225,7 @@ class Exchange:
         return (yield from self._prepare(operation, shipped, keep, rejections))
 
     def _absent_sites(self, *sources: int) -> Collection[int]:
-        """All confined sites, unless this node or a source is one."""
+        """The sites for rule 12 of row_merge.py: all, unless this node or a source is one."""
         sites = self._database.dictionary.access.admissions
         return () if any(node in sites for node in (node_of(self._database.origin), *sources)) else sites
 

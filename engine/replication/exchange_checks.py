@@ -8,7 +8,7 @@ visible, but commit validation, which reads the newest rows, no longer finds the
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import compress, repeat
 from typing import Final
@@ -69,9 +69,22 @@ def _check_all(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps[None]
     yield from reserve_replaced(pending, links)
 
 
+def _is_excused(pending: PreparedExchange, store: StoredTable, key: Key) -> bool:
+    """Whether a violation with this row needs no ``on_error``: its change is set aside, or a site has written it."""
+    rejections, incoming = pending.rejections, pending.incoming.get(store)
+    if any(key in keys for keys in rejections.omitted(store)):
+        return True
+    if not rejections.sites or store.distributed is None:
+        return False
+    return rejections.is_by_site(
+        store, (incoming.dots_of([key])[0] if incoming else None) or store.distributed.get(key)
+    )
+
+
 def _check_index(pending: PreparedExchange, index: Index, incoming: Incoming) -> Steps[None]:
     store, writes = index.store, incoming.writes
     value_of = index.stored_value_of if isinstance(index, ComputedIndex) and index.is_lenient else index.verify
+    is_excused, claimants = partial(_is_excused, pending, store), pending.new_map()
 
     def keeps(key: Key, value: Value) -> bool:
         return key not in writes or ((row := writes[key]) is not None and index.value_of(row) == value)
@@ -82,26 +95,32 @@ def _check_index(pending: PreparedExchange, index: Index, incoming: Incoming) ->
             try:
                 value = value_of(row)
             except DataError as error:
-                pending.rejections.add(store, key, error)
+                pending.rejections.add(store, key, error, depends=is_excused(key))
                 continue
             if index.unique and not index.is_null(value):
                 wanted[key] = index.name, value
         if index.unique:
             reserved = pending.reservations_in(store)
             may_exist = store.may_contain(index, [value for _, value in wanted.values()])
-            claims: dict[tuple[str, Value], None] = {}
+            claims: dict[tuple[str, Value], Key] = {}
             for (key, claim), holder in zip(wanted.items(), reserved.value_holders([*wanted.values()]), strict=True):
                 value = claim[1]
                 if holder is not None and holder is not pending:
                     raise constraints.pending_conflict(store, constraints.index_value_text(index, value))
-                is_taken = may_exist and any(one != key and keeps(one, value) for one in store.lookup(index, (value,)))
-                if is_taken or holder is pending or claim in claims:
-                    pending.rejections.add(
-                        store, key, constraints.unique_violation(store, index, value), is_rival=not is_taken
+                found = store.lookup(index, (value,)) if may_exist else ()
+                owners = found and [one for one in found if one != key and keeps(one, value)]
+                if owners or holder is pending or claim in claims:
+                    others = owners or [claims.get(claim, claimants.get(value, key))]
+                    violation, depends = (
+                        constraints.unique_violation(store, index, value),
+                        any(map(is_excused, (key, *others))),
                     )
+                    pending.rejections.add(store, key, violation, depends=depends, is_rival=not owners)
                 else:
-                    claims[claim] = None
+                    claims[claim] = key
             reserved.take(pending, (), claims)
+            if pending.rejections.sites and len(incoming.senders) > 1:
+                claimants.update((value, key) for (_, value), key in claims.items())
         yield pending.advance(count)
 
 
@@ -157,17 +176,22 @@ def _check_parents_exist(
                 tolerated.update([(value, left)])
         for key, value in zip(keys, map(read, rows), strict=True) if missing else ():
             if value in missing:
-                pending.rejections.add(
-                    reference.child, key, reference.missing_parent(value), depends=_has_quarantined(reference)
-                )
+                depends = _is_reference_excused(pending, reference, key, value)
+                pending.rejections.add(reference.child, key, reference.missing_parent(value), depends=depends)
         _rely(pending, reference.parent, relied)
         yield pending.advance(size)
 
 
-def _has_quarantined(reference: Reference) -> bool:
-    """Whether a violation may follow from a change that an earlier exchange has set aside."""
-    ends = reference.child.distributed, reference.parent.distributed
-    return any(dots is not None and dots.conflicts.quarantine.by_dot for dots in ends)
+def _is_reference_excused(pending: PreparedExchange, reference: Reference, child: Key, value: Value) -> bool:
+    """Like `_is_excused`. Only a primary key finds a tombstone, so otherwise any site's change of the parents counts."""
+    parent, rejections = reference.parent, pending.rejections
+    if rejections.has_entries(reference.child, parent) or _is_excused(pending, reference.child, child):
+        return True
+    if keys := reference.parent_keys(value):
+        return any(_is_excused(pending, parent, key) for key in keys)
+    if reference.parents.index.is_primary:
+        return _is_excused(pending, parent, reference.parents.value(value))
+    return parent.distributed is not None and rejections.has_site(parent.distributed.vector)
 
 
 def _rely(pending: PreparedExchange, parent: StoredTable, keys: list[Key]) -> None:
@@ -182,9 +206,11 @@ def _check_unreferenced(
 ) -> Steps[None]:
     """`gone` has the key of each value's parent. No new row can reference such a value, because that key is reserved."""
 
-    def reject(value: Value) -> None:
-        error = reference.remaining_child(value)
-        pending.rejections.add(reference.parent, gone.get(value, None), error, depends=_has_quarantined(reference))
+    def reject(key: Key, value: Value) -> None:
+        depends = _is_reference_excused(pending, reference, key, value)
+        pending.rejections.add(
+            reference.parent, gone.get(value, None), reference.remaining_child(value), depends=depends
+        )
 
     child, read, changed = reference.child, reference.child_value, children.writes
     if reference.children is not None or reference.by_prefix is not None:
@@ -193,7 +219,7 @@ def _check_unreferenced(
                 cost = 1
                 for _, key in reference.newest_children({value: None}):
                     if key not in changed:
-                        reject(value)
+                        reject(key, value)
                         break
                     cost += 1
                 yield cost
@@ -201,9 +227,9 @@ def _check_unreferenced(
         return
     for items in pieces((key, read(row)) for key, row in child.rows_at().items()):
         suspects = [key for key, value in items if value in gone and key not in changed]
-        for value in map(read, _newest(child, suspects)):
-            if value in gone:
-                reject(value)
+        for key in suspects:
+            if (row := child.newest(key)) and read(row) in gone:
+                reject(key, read(row))
         yield len(items)
 
 
@@ -230,7 +256,3 @@ def _replaced(incoming: Incoming) -> Iterator[Batch]:
     for keys in pieces(incoming.writes if store.count() else ()):
         for part, rows in read_slices(store, keys, partial(NEWEST_READS.get_each, store)):
             yield from _split(store, keys[part], rows)
-
-
-def _newest(store: StoredTable, keys: Iterable[Key]) -> Iterator[Row]:
-    return filter(None, map(store.newest, keys))

@@ -170,7 +170,10 @@ def reject_cascades(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps[
 
 
 def _entries(pending: PreparedExchange, store: StoredTable) -> Iterable[QuarantinedChange]:
-    """The quarantine of a table after an exchange. A delete in another exchange may only await its cascades."""
+    """The quarantine of a table after an exchange.
+
+    If the exchange lacks the table, omit the entries that a foreign key holds back. They may await these very cascades.
+    """
     if store.distributed is None:
         return ()
     stored, incoming = store.distributed.conflicts.quarantine, pending.incoming.get(store)

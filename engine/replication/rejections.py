@@ -3,13 +3,13 @@
 import logging
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import field, replace
-from itertools import chain
 from typing import Final
 
 from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.dots.tallies import Tally
 from exdbsql.engine.mvcc.dots.version_vectors import node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
+from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.sqlstate import PROGRAM_LIMIT_EXCEEDED
@@ -28,16 +28,15 @@ class Rejections:
 
     Attributes:
         sources: the number of senders, or 0 if the exchange cannot be repeated.
-        in_any_table: whether tables without a quarantine take part, because the rows depend on rejected ones.
+        in_any_table: whether tables without a quarantine take part, because only omitted changes can cause an error.
         earlier: the keys that this attempt omits.
         found: the keys that it has rejected.
         rivals: keys with the unique value of another incoming row. They count only if no other key is rejected, because
             that row may be among those.
-        refused: by confined sender and table, the keys that it may not change. Other senders' changes of them stay.
-        has_new_refusals: whether this attempt has added to those.
+        refused: by sender and table, the keys that it may not change, or that conflict. Other senders' changes stay.
+        has_new_refusals: whether this attempt has added to those. It then ends before the constraints are checked.
         is_retry: whether the changes come from the quarantine.
         sites: the confined sites, if their rows must not abort this exchange (rule 12 of row_merge.py).
-        shared: the tables that one of those has changed, with their neighbours by foreign keys.
     """
 
     sources: int = 0
@@ -49,22 +48,31 @@ class Rejections:
     has_new_refusals: bool = False
     is_retry: bool = False
     sites: Collection[int] = ()
-    shared: set[StoredTable] = field(default_factory=set)
 
     def __bool__(self) -> bool:
         return bool(self.found or self.rivals or self.has_new_refusals)
 
-    def note_shared(self, store: StoredTable, sent: Iterable[int], links: ForeignKeyGraph) -> None:
-        """Extend `shared` for a shipment whose sender knows the origins `sent`."""
-        if self.sites:
-            related = {store, *(one.child for one in links.incoming.get(store, ()))}
-            related.update(*(one.parent_stores for one in links.outgoing.get(store, ())))
-            origins = chain(sent, *(one.distributed.vector for one in related if one.distributed))
-            if any(node_of(origin) in self.sites for origin in origins):
-                self.shared |= related
+    def has_site(self, origins: Iterable[int]) -> bool:
+        """Whether an origin belongs to one of `sites`."""
+        return any(origin >= 0 and node_of(origin) in self.sites for origin in origins)
+
+    def is_by_site(self, store: StoredTable, *dots: Dot | None) -> bool:
+        """Whether one of `sites` has written one of these versions, apart from its counters."""
+        return self.has_site(Tally.of(dot).edit[1][0] if store.definition.counters else dot[0] for dot in dots if dot)
+
+    def omitted(self, store: StoredTable) -> list[Collection[Key]]:
+        """The groups of a table's keys whose changes are set aside."""
+        return [self.earlier.get(store, ()), *(keys for (_, one), keys in self.refused.items() if one is store)]
+
+    def has_entries(self, *stores: StoredTable) -> bool:
+        """Whether this or an earlier exchange has set aside a change of these tables, from which an error may follow."""
+        return any(
+            (one.distributed and one.distributed.conflicts.quarantine.by_dot) or any(self.omitted(one))
+            for one in stores
+        )
 
     def _has_quarantine(self, store: StoredTable) -> bool:
-        return self.in_any_table or store.definition.on_error == "quarantine" or store in self.shared
+        return self.in_any_table or store.definition.on_error == "quarantine"
 
     def refuse(self, source: int, store: StoredTable, errors: Mapping[Key, Error], *, depends: bool = False) -> None:
         """Like `add`, for the changes of one sender."""
@@ -78,8 +86,9 @@ class Rejections:
             raise self.overflow_of(store)
 
     def add(self, store: StoredTable, key: Key, error: Error, *, depends: bool = False, is_rival: bool = False) -> None:
-        """Reject the change of a key, or raise its error. One that `depends` on a rejected change needs no parameter.
+        """Reject the change of a key, or raise its error.
 
+        An error that `depends` on a rejected change, or on a change of one of `sites`, needs no parameter.
         An omitted key fails again if a complete shipment lacks it. There is no change to set aside then.
         """
         if not (self.sources and (depends or self._has_quarantine(store))) or key in self.earlier.get(store, ()):
@@ -92,8 +101,14 @@ class Rejections:
     def for_next_attempt(self) -> "Rejections":
         """Return the rejections that omit the keys found so far."""
         united = {store: {**self.earlier.get(store, {}), **new} for store, new in (self.found or self.rivals).items()}
+        is_checked = self.in_any_table or not self.has_new_refusals
         return replace(
-            self, in_any_table=True, earlier={**self.earlier, **united}, found={}, rivals={}, has_new_refusals=False
+            self,
+            in_any_table=is_checked,
+            earlier={**self.earlier, **united},
+            found={},
+            rivals={},
+            has_new_refusals=False,
         )
 
     def overflow_of(self, store: StoredTable) -> OperationalError:

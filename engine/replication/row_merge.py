@@ -20,8 +20,8 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
 10. Versions of a row with counter columns are combined (counter_merge.py).
 11. A confined site's changes pass sites/submissions.py first, and lose against a row that its role may not change.
     The site itself leaves conflicts between other nodes to the hub, and gives the hub's winner no new dot.
-12. Each voter judges a site's change alone, so it can clash with another voter's rows. Between trusted nodes, such a
-    table therefore always has a quarantine, which also takes conflicts.
+12. Each voter judges a site's change alone, so it can clash with another voter's rows. Between trusted nodes, a
+    conflict or violation in which one row has a site as its author therefore goes to the quarantine, in any table.
 
 Other commits run between the pieces. A decision to take a row stays valid because its key is reserved in the same step.
 A decision to skip one stays valid because T's knowledge only grows.
@@ -181,7 +181,6 @@ class RowMerge:
         self._check_overlap()
         theirs = self._theirs.knowledge
         self._incoming.senders.add(self._source)
-        self._pending.rejections.note_shared(self._store, theirs.bound, self._database.links)
         if self._filter is None and theirs.is_partial:
             doubtful = doubtful_dots(theirs, node_of(self._database.origin), self._target.knowledge())
             self._vouched = theirs.held - doubtful
@@ -394,7 +393,7 @@ class RowMerge:
             elif joined := counting.merged(Version(self._target.row_of(key), mine), theirs, ours, self._theirs):
                 made = joined
             else:
-                self._report(key, mine[:2], dot, is_blind_write=False)
+                self._report(key, mine, dot, is_blind_write=False)
                 continue
             if self._submission:
                 made = submitted(made, mine, self._source)
@@ -408,7 +407,8 @@ class RowMerge:
                     taken.append((key, made.row and counting.counters.with_values(made.row, made.tally), new))
                 except DataError as error:
                     error.detail = f"The changes of {constraints.key_text(self._store, key)} add up to that value."
-                    self._pending.rejections.add(self._store, key, error)
+                    is_of_site = self._pending.rejections.has_site(origin for origin, _ in made.tally.totals)
+                    self._pending.rejections.add(self._store, key, error, depends=is_of_site)
                     taken.append((key, made.row, new))  # The next attempt omits it.
         if self._filter is None:
             self._note_evicted(DotSet.of(absent) - ours.knowledge.received)
@@ -484,11 +484,11 @@ class RowMerge:
     def _report(self, key: Key, mine: Dot, theirs: Dot, *, is_blind_write: bool) -> None:
         """Abort the exchange for a conflict, or apply rule 12."""
         rejections = self._pending.rejections
-        sets_aside = self._store in rejections.shared and not self._submission
+        sets_aside = not self._submission and rejections.is_by_site(self._store, mine, theirs)
         conflicts = Conflicts(self._conflicts.node_id) if sets_aside else self._conflicts
-        conflicts.add(self._store, key, self._source, mine, theirs, is_blind_write=is_blind_write)
+        conflicts.add(self._store, key, self._source, mine[:2], theirs, is_blind_write=is_blind_write)
         if sets_aside:
-            rejections.refuse(self._source, self._store, {key: conflicts.to_error()})
+            rejections.refuse(self._source, self._store, {key: conflicts.to_error()}, depends=True)
 
     def _protected(self, ours: Version, theirs: Version) -> Version | None:
         """Return the one of two concurrent versions that wins by rule 11, and log the other."""

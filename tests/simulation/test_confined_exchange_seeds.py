@@ -31,7 +31,8 @@ def test_confined_sites_converge(seeds):
         (Submission, "permitted", lambda self, changes, target: (changes, ())),
         (Delivery, "_withdraws", lambda self, dot, mine: False),
         (Delivery, "_withdraws", lambda self, dot, mine: True),
-        (Rejections, "note_shared", lambda *arguments: None),
+        (Rejections, "is_by_site", lambda *arguments: False),
+        (Rejections, "is_by_site", lambda *arguments: True),
         (Right, "allows", lambda self, view, rows: [True] * len(rows)),
     ],
 )

@@ -250,7 +250,7 @@ class Submission:
         """Apply rule 4, without the commit lock."""
         inputs = {store for right, _ in self._postponed for store in right.inputs}
         inputs -= {store for store in inputs if self._root_of(store) == self._root_of(self._store)}
-        depends = any(store.distributed and store.distributed.conflicts.quarantine.by_dot for store in inputs)
+        depends = self._pending.rejections.has_entries(*inputs)
         with self._rights.view(self._site) as view:
             for incoming in self._pending.live():
                 for piece in incoming.pieces() if incoming.store in inputs else ():

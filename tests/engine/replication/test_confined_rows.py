@@ -8,6 +8,7 @@ import typed_samples
 from confined_network import ConfinedNetwork
 
 from exdbsql.cluster.exchange import confinement, coordinator, frames, site_buffers
+from exdbsql.engine.replication import pieces
 from exdbsql.engine.replication.sites.rights import Right
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import TableShipment
@@ -658,11 +659,48 @@ def test_a_clash_with_the_row_of_a_site_does_not_stop_the_voters(chain, on_site,
     assert not net.run(10, "SELECT node FROM exdb_quarantine")
 
 
-def test_voters_exchange_a_table_atomically_that_no_site_has_changed(chain):
-    net = chain(voters=(0, 10))
-    net.run(10, "INSERT INTO t VALUES ('a', 'site1', 7)")
-    with pytest.raises(Error, match="was changed both"):
-        net.gather(0, 10)
+@pytest.mark.parametrize(
+    ("first", "second", "state"),
+    [
+        ("UPDATE u SET n = 8 WHERE id = 1", "UPDATE u SET n = 9 WHERE id = 1", "40001"),
+        ("INSERT INTO u VALUES (8, 9)", "INSERT INTO u VALUES (9, 9)", "23505"),
+        ("DELETE FROM u WHERE id = 1", "INSERT INTO v VALUES (1, 1)", "23503"),
+    ],
+)
+@pytest.mark.parametrize("options", ["", "WITH (counters = 'sold')"])
+@pytest.mark.parametrize("author", [0, 1])
+def test_voters_set_aside_only_the_clashes_of_a_site(chain, monkeypatch, first, second, state, options, author):
+    monkeypatch.setattr(pieces, "PIECE_ROWS", 1)
+    net = chain(
+        f"CREATE DISTRIBUTED TABLE u (id int PRIMARY KEY, n int UNIQUE, sold int NOT NULL DEFAULT 0) {options}",
+        "CREATE DISTRIBUTED TABLE v (id int PRIMARY KEY, u int REFERENCES u)",
+        "GRANT ALL ON u, v TO sites",
+        voters=(0, 10, 11),
+        sites=(1,),
+    )
+    net.run(1, "INSERT INTO u VALUES (1, 1)", "INSERT INTO v VALUES (2)")
+    net.scatter(1, 0)
+    net.scatter(0, 1, 10, 11)
+    net.run(author, first)
+    net.run(1, "UPDATE t SET n = 8")
+    net.run(10, second, "UPDATE t SET n = 9")
+    net.scatter(1, 0)
+    for nodes in ((11, 0, 10), (10, 0), (0, 10)):
+        if author in net.sites:
+            net.gather(*nodes)
+            assert (state,) in net.run(nodes[0], "SELECT sqlstate FROM exdb_quarantine WHERE relname <> 't'")
+        else:
+            with pytest.raises(Error) as caught:
+                net.gather(*nodes)
+            assert caught.value.sqlstate == state
+
+
+def test_a_refused_row_gives_no_quarantine_to_an_unrelated_table(chain):
+    net = chain(QUARANTINE, "CREATE DISTRIBUTED TABLE u (id int PRIMARY KEY, n int UNIQUE)", "GRANT ALL ON u TO sites")
+    net.run(0, "INSERT INTO u VALUES (0, 1)")
+    net.run(1, "INSERT INTO u VALUES (1, 1)", "INSERT INTO t VALUES ('c', 'site2')")
+    with pytest.raises(IntegrityError):
+        net.scatter(1, 0)
 
 
 def test_a_subquery_of_a_policy_runs_without_the_commit_lock(chain, monkeypatch):

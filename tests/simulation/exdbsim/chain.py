@@ -3,7 +3,7 @@
 1. No site stores a row of another shop, and no voter takes a forged row of an honest shop.
 2. A written version stays until its holder replaces it, or a conflict log or a quarantine shows it.
 3. In the end, the voters agree, each honest site has its part, counters add up, and nothing travels.
-4. No conflict stops the voters' exchanges of a table that a site has changed.
+4. A conflict between the voters goes to the quarantine if a site has written one of its rows, and only then.
 """
 
 from contextlib import closing, suppress
@@ -17,7 +17,6 @@ from confined_network import ConfinedNetwork
 
 from exdbsim.scenario import Scenario
 from exdbsql.cluster.exchange import tasks
-from exdbsql.engine.mvcc.dots.version_vectors import node_of
 from exdbsql.engine.replication import pieces
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.errors import ConflictError
@@ -100,6 +99,18 @@ class Chain(Scenario):
         self.trace.append(f"{node} {kind} {peers}")
         self.net.hosts[node].begin(kind, None, peers, keep=self.keep and self.rng.choice((None, "source", "target")))
 
+    def clash(self):
+        """Check rule 4 after all nodes agree."""
+        net, author = self.net, self.rng.choice((0, 1))
+        for node in (author, 10):
+            net.run(node, f"INSERT INTO note VALUES (0, {node})")
+        net.scatter(1, 0)
+        results = net.hosts[0].begin("gather", ["note"], [10])
+        net.settle()
+        self.require(
+            isinstance(results[0], ConflictError) == (author in VOTERS), f"a clash of node {author}: {results}"
+        )
+
     def sweep(self, node):
         self.trace.append(f"{node} sweeps")
         self.net.hosts[node].coordinator.sweep()
@@ -126,10 +137,6 @@ class Chain(Scenario):
         for voter, other in (VOTERS, VOTERS[::-1]):
             net.hosts[voter].do("gather", ["stock"], [other])
         self.require(net.run(0, "TABLE stock") == net.run(10, "TABLE stock"), "the counters of the voters differ")
-        results = net.hosts[0].begin("gather", ["t"], [10])
-        net.settle()
-        is_shared = any(node_of(origin) in net.sites for origin in self.dots(10).vector)
-        self.require(not (is_shared and isinstance(results[0], Exception)), f"the voters are held up: {results}")
         for _ in range(8):
             reports = [net.scatter(site, 0, keep=self.keep) for site in net.sites]
             reports.append(net.gather(0, 10, keep=self.keep))
@@ -150,12 +157,10 @@ class Chain(Scenario):
         self.require(len(net.run(0, "TABLE note")) == self.counts["notes"], "notes are lost")
         sums = [net.run(node, "SELECT n FROM stock") for node in (*VOTERS, *HONEST)]
         self.require(sums == [[(self.counts["sold"],)]] * 4, f"{sums} are not {self.counts['sold']}")
+        self.clash()
 
-    @patch.object(pieces, "PIECE_ROWS", 2)
-    @patch.object(tasks, "TURN_ROWS", 2)
-    @patch("exdbsql.cluster.threads.fibers.sleep", lambda seconds: None)
-    def run(self):
-        actions = {
+    def actions(self):
+        return {
             self.write: 30,
             self.sell: 10,
             self.annotate: 10,
@@ -163,6 +168,12 @@ class Chain(Scenario):
             self.sweep: 5,
             self.renew_policy: 5,
         }
+
+    @patch.object(pieces, "PIECE_ROWS", 2)
+    @patch.object(tasks, "TURN_ROWS", 2)
+    @patch("exdbsql.cluster.threads.fibers.sleep", lambda seconds: None)
+    def run(self):
+        actions = self.actions()
         with TemporaryDirectory() as folder, closing(self._open(Path(folder))):
             for action in self.rng.choices(list(actions), list(actions.values()), k=100):
                 self.now += 1
