@@ -19,6 +19,7 @@ from typing import Final
 from pydantic import BaseModel, ValidationError
 
 from exdbsql.cluster.core.messages import MAX_MEMBERS
+from exdbsql.cluster.parameters import MIN_SECRET_LENGTH
 from exdbsql.common.address import Address
 from exdbsql.daemon.certificates import Authority, expiry_of, new_key
 from exdbsql.daemon.generated_files import create_files, replace_file
@@ -374,12 +375,15 @@ def open_deployment(folder: Path, *, is_confining: bool = False) -> tuple[Manife
 def read_text(path: Path) -> str:
     """Read a file of a deployment. Raises InterfaceError."""
     try:
-        return path.read_text(encoding="utf-8-sig")
+        text = path.read_text(encoding="utf-8-sig")
     except FileNotFoundError:
         hint = "Give the folder that `exdbsql init --hosts` or `--sites` wrote."
         raise invalid(f"{path} does not exist", hint) from None
     except UnicodeError:
         raise invalid(f"{path} is not UTF-8 text") from None
+    if len(text.strip()) < {".secret": MIN_SECRET_LENGTH, ".password": 1}.get(path.suffix, 0):
+        raise invalid(f"{path} is {'too short' if text.strip() else 'empty'}", "Copy it from the folder of a voter.")
+    return text
 
 
 def _checked_host(text: str) -> str:

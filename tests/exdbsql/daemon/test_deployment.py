@@ -110,3 +110,13 @@ def test_the_files_may_have_a_byte_order_mark(folder):
         (folder / name).write_text((folder / name).read_text(), encoding="utf-8-sig")
     run("certs", folder, "--add", "d")
     assert parameters(folder / "d").secret == parameters(folder / "a.example").secret
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "problem"),
+    [("cluster.secret", "", "empty"), ("cluster.secret", "abc", "too short"), ("admin.password", "\n", "empty")],
+)
+def test_a_new_host_gets_no_damaged_secret(folder, name, text, problem):
+    (folder / name).write_text(text)
+    assert f"{name} is {problem}" in run("certs", folder, "--add", "d", code=1)
+    assert not (folder / "d").exists()
