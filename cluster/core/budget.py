@@ -15,3 +15,10 @@ class Budget:
             self.left = min(self._burst, self.left + (now_ms - self._filled_ms) * self._per_ms)
         self._filled_ms = now_ms
         return max(0.0, -self.left / self._per_ms)
+
+    def take(self, now_ms: float) -> bool:
+        """Subtract one unit, or return False if there is a debt."""
+        if self.wait_ms(now_ms):
+            return False
+        self.left -= 1
+        return True

@@ -92,10 +92,7 @@ class Sites:
         budget = self._starts.setdefault(
             node_id, Budget(START_BURST - 1, 1 / (START_BEATS * c.config.site_heartbeat_ms))
         )
-        if budget.wait_ms(c.now):
-            return False
-        budget.left -= 1
-        return True
+        return budget.take(c.now)
 
     def end_slow_snapshots(self) -> None:
         """A transfer keeps old row versions, so a confined site must not hold one open."""

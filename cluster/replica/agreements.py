@@ -26,7 +26,10 @@ from exdbsql.schema.errors import ProtocolError
 
 KEPT_VERDICTS: Final = 10_000
 KEPT_SITE_VERDICTS: Final = 64
-"""The gate marks the verdicts of a confined site with a third field. They displace only that site's earlier ones."""
+"""The gate marks the verdicts of a confined site with a third field. They displace only that site's earlier ones.
+
+Its aborts of other nodes' operations count separately. Each must outlast the origin's proposal to commit (gate.py).
+"""
 CHECKED: Final = frozenset({MEETING, VERDICT, FENCE})
 """Kinds of the cluster's own entries that any node proposes, and whose content must be readable."""
 BARRIER, BARRIER_EXIT, STOP, STOP_DONE = "barrier", "barrier exit", "stop", "stop done"
@@ -106,7 +109,7 @@ class Agreements:
         """Node -> its last incarnation that a common stop has ended."""
         self.verdicts: dict[str, bool] = {}
         self._decided: defaultdict[tuple[int, ...], deque[str]] = defaultdict(deque)
-        """The operations in log order: under (node,) for a confined site, and under () for all other nodes."""
+        """The operations in log order: under (node, is the origin) for a confined site, and under () for other nodes."""
         self.first_epochs: dict[int, Epoch] = {}
         """Node -> its first lock epoch that has not ended."""
         self.feature_level = 0
@@ -173,7 +176,9 @@ class Agreements:
         operation, commit, *mark = msgpack.unpackb(entry.data)
         first = operation not in self.verdicts
         if first:
-            self._record(operation, commit, *([entry.node_id] if mark else []))
+            self._record(
+                operation, commit, *([entry.node_id, operation.startswith(f"{entry.node_id}-")] if mark else [])
+            )
         return operation, self.verdicts[operation], first
 
     def _record(self, operation: str, commit: bool, *site: int) -> None:

@@ -151,7 +151,10 @@ class Deduplicator:
             self._forget(oldest)
 
     def omit(self, entry: Entry) -> None:
-        """Leave the outcome of an admitted entry unknown. Those of a confined site must not displace others."""
+        """Leave the outcome of an admitted entry unknown. Those of a confined site must not displace others.
+
+        Such a site can also repeat a name, which `record` does not allow. Its admission is never deleted.
+        """
         self._forget((entry.node_id, entry.incarnation, entry.number))
 
     def _forget(self, name: tuple[int, ...]) -> None:

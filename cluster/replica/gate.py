@@ -40,6 +40,10 @@ ENTRY_COST: Final = 256 << 10
 ENTRY_BYTE_COST: Final = 256
 """A proposal counts as far more traffic than it is, because all nodes store and apply it."""
 
+ABORT_BURST: Final = 16
+ABORT_MS: Final = 10_000
+"""The rate at which a site aborts the operations of others. It takes 8 minutes to displace one of those verdicts."""
+
 MAX_UNSETTLED: Final = 1024
 MAX_PROPOSAL_BYTES: Final = 64 << 10
 MAX_NAME: Final = 64
@@ -63,6 +67,7 @@ class Gate:
 
     def __init__(self, core: Core) -> None:
         self.traffic: defaultdict[int, Budget] = defaultdict(lambda: Budget(BURST_BYTES, BYTES_PER_S / 1000))
+        self._aborts: defaultdict[int, Budget] = defaultdict(lambda: Budget(ABORT_BURST - 1, 1 / ABORT_MS))
         self._core = core
 
     def admit_frame(self, site: int, frame: list[Any]) -> list[Any] | None:
@@ -132,7 +137,9 @@ class Gate:
             data = b""
         elif p.kind == VERDICT and is_sound(VERDICT, p.data):
             name, commits, *_ = msgpack.unpackb(p.data)  # Only those who take part know the name of an operation.
-            if _is_text(name, MAX_NAME) and (not commits or name.startswith(f"{site}-")):
+            if _is_text(name, MAX_NAME) and (
+                name.startswith(f"{site}-") or (not commits and self._aborts[site].take(c.now))
+            ):
                 data = msgpack.packb([name, commits, True])
         return None if data is None else replace(p, data=data)
 

@@ -12,7 +12,7 @@ from exdbsql.cluster.core.entries import AppendReply, Entry, Proposal, Propose
 from exdbsql.cluster.core.sites import SNAPSHOT_GRACES, START_BURST
 from exdbsql.cluster.replica import deduplication
 from exdbsql.cluster.replica.agreements import KEPT_SITE_VERDICTS, KEPT_VERDICTS, Agreements
-from exdbsql.cluster.replica.gate import BURST_BYTES, ENTRY_COST, FRAMES_TO_SITES, MAX_UNSETTLED
+from exdbsql.cluster.replica.gate import ABORT_MS, BURST_BYTES, ENTRY_COST, FRAMES_TO_SITES, MAX_UNSETTLED
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.transport import frames
 
@@ -176,6 +176,21 @@ def test_the_verdicts_of_a_site_displace_only_its_own():
         if number == 10:
             agreed = Agreements.from_wire(agreed.to_wire())
     assert agreed.verdicts["0-a"] and len(agreed.verdicts) == 1 + KEPT_SITE_VERDICTS
+
+
+@pytest.mark.parametrize("origin", [0, SITE])
+def test_the_abort_of_a_site_outlasts_a_late_commit(cluster, hub, origin):
+    site, verdicts = cluster.nodes[SITE], hub.applier.agreements.verdicts
+    for name in ("0-a", *(f"{origin}-{number}" for number in range(KEPT_SITE_VERDICTS))):
+        site.submit_verdict(name, False)
+    cluster.run(for_ms=3000)
+    hub.submit_verdict("0-a", True)
+    cluster.run(for_ms=500)
+    assert verdicts["0-a"] is False
+    before = len(verdicts)
+    hub.gate.traffic.clear()
+    cluster.run(for_ms=2 * ABORT_MS)
+    assert len(verdicts) > min(before, KEPT_SITE_VERDICTS)
 
 
 def test_the_commands_of_a_site_displace_no_outcome(cluster, hub, monkeypatch):
