@@ -169,6 +169,10 @@ class ExchangeStore(Protocol):
         """Return an empty map on disk, or None if a shipment of `cost` narrow rows for this table stays in memory."""
         ...
 
+    def free_disk_bytes(self) -> int:
+        """The free space for the maps of `map_on_disk`."""
+        ...
+
     def replaced(self, operation: str) -> dict[str, int]:
         """By table, the rows that a prepared operation replaces with writes to evicted keys, without the zeros."""
         ...

@@ -4,7 +4,8 @@
 2. An operation with a site ends unless its frames keep a least rate. Reports of progress do not extend it.
 3. A prepared shipment reserves rows on the hub until the site asks for its verdict. Each site has a budget for that time.
 4. Errors and vectors reach a site without the values of other rows.
-5. Each frame of a site has a bounded size when decoded. site_buffers.py bounds their sum.
+5. Each frame of a site has a bounded size when decoded. site_buffers.py bounds their sum. A site sends EXCLUDED
+   in place of a larger row, and the voter refuses that change.
 """
 
 from collections import defaultdict
@@ -19,7 +20,7 @@ from exdbsql.cluster.exchange.peer_vectors import SURVEY
 from exdbsql.cluster.exchange.site_buffers import SiteBuffer
 from exdbsql.cluster.state_machine import ExchangeStore, Vector
 from exdbsql.cluster.transport.wire import Frame
-from exdbsql.schema.distribution.shipment import TableShipment
+from exdbsql.schema.distribution.shipment import EXCLUDED, MAX_PIECE_BYTES, TableShipment
 from exdbsql.schema.errors import ClusterError, ConflictError, Error, OperationalError, ProtocolError
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, PROGRAM_LIMIT_EXCEEDED
 from exdbsql.schema.types.codec import pack
@@ -33,7 +34,6 @@ REPLIES: Final = frames.TO_ORIGIN | {frames.SHIPMENT, frames.SHIPPED, frames.KEY
 MAX_OPERATIONS: Final = 16
 """The operations of one site that a voter serves at once."""
 
-MAX_PIECE_BYTES: Final = 2 << 20
 MAX_PIECE_ROWS: Final = 2000
 """The rows in one frame of a site. A voter decodes and checks them in one step."""
 
@@ -87,7 +87,7 @@ class Confinement:
         )
 
     def _buffer(self, site: int) -> SiteBuffer:
-        return SiteBuffer(self._store.map_on_disk, self._buffers[site])
+        return SiteBuffer(self._store, self._buffers[site])
 
     def note(self, site: int, frame: Frame) -> None:
         """Count a frame to or from a site for rule 2."""
@@ -125,7 +125,7 @@ class Confinement:
             if frame[1] in (frames.VECTORS, frames.WANT):
                 frame = [*frame[:3], [[table, _without_filters(vector)] for table, vector in frame[3]], *frame[4:]]
         elif self._store.is_confined(self._node_id) and _is_oversized(frame):
-            return all(self.send_bulk(node_id, half) for half in _halves(frame))
+            return all(self.send_bulk(node_id, part) for part in _smaller(frame))
         return self._host.send_bulk(node_id, frame)
 
     def read_changes(
@@ -192,16 +192,23 @@ def _is_oversized(frame: Frame) -> bool:
     )
 
 
-def _halves(frame: Frame) -> list[Frame]:
+def _smaller(frame: Frame) -> list[Frame]:
+    """Halve an oversized frame, or leave out its only row."""
     reader = frames.ShipmentReader(lambda table, cost: None)
     reader.take(frame[3:])
     (piece,) = reader.shipments()
-    if not (half := len(piece.changes) // 2):
-        message = f"a confined site cannot send a row of more than {MAX_PIECE_BYTES >> 20} MB in table {piece.table}"
-        raise OperationalError(
-            message, sqlstate=PROGRAM_LIMIT_EXCEEDED, detail=f"Its key is {piece.changes[0][0]!s:.200}."
-        )
-    parts = (piece.changes[:half], True), (piece.changes[half:], frame[6])
+    if half := len(piece.changes) // 2:
+        parts = [(piece.changes[:half], True), (piece.changes[half:], frame[6])]
+    else:
+        key, _, origin, counter = piece.changes[0][:4]
+        marker: Any = [(key, EXCLUDED, origin, counter)]
+        if _is_oversized(frames.shipment_frame(frame[2], replace(piece, changes=marker))[0]):
+            raise OperationalError(
+                f"a confined site cannot send a key of more than {MAX_PIECE_BYTES >> 20} MB in table {piece.table}",
+                sqlstate=PROGRAM_LIMIT_EXCEEDED,
+                detail=f"It begins with {key!s:.200}.",
+            )
+        parts = [(marker, frame[6])]
     return [
         frames.shipment_frame(frame[2], replace(piece, changes=list(some), more=more), frame[1])[0]
         for some, more in parts

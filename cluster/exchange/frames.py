@@ -316,7 +316,7 @@ class ShipmentReader:
         pieces = self._pieces.setdefault(table, deque())
         spool, number = self._spools.get(table) or (self._map_on_disk(table, self.cost) if pieces else None, 0)
         if spool is None or not by_column:
-            pieces.append(changes_from_wire(packed, by_column, self._forms[table][1]))
+            pieces.append(changes_from_wire(packed, by_column, self._forms[table][1] is not None))
             return len(pieces[-1])
         spool.update([(number, packed)])
         self._spools[table] = spool, number + 1
@@ -340,7 +340,8 @@ class ShipmentReader:
         if table in self._spools:
             spool, count = self._spools[table]
             yield from (
-                changes_from_wire(spool.get(number, None), True, self._forms[table][1]) for number in range(count)
+                changes_from_wire(spool.get(number, None), True, self._forms[table][1] is not None)
+                for number in range(count)
             )
 
     def discard(self) -> Steps[None]:
@@ -365,7 +366,7 @@ def count_changes(packed: bytes) -> int:
         raise ProtocolError("a shipment is malformed") from problem
 
 
-def changes_from_wire(packed: bytes, by_column: bool, row_filter: str | None) -> ChangeColumns:
+def changes_from_wire(packed: bytes, by_column: bool, may_exclude: bool) -> ChangeColumns:
     """Decode the packed changes of a frame. Raises ProtocolError."""
     parts = unpack_rows(packed)
     if not by_column:
@@ -373,7 +374,7 @@ def changes_from_wire(packed: bytes, by_column: bool, row_filter: str | None) ->
     if len(parts) not in (4, 5):
         raise ProtocolError("a shipment is malformed")
     keys, rows, origins, counters, lineages = (*parts, ())[:5]
-    included = rows if row_filter is None else [row for row in rows if row is not EXCLUDED]
+    included = [row for row in rows if row is not EXCLUDED] if may_exclude else rows
     if len(rows) != len(keys) or set(map(type, included)) - {tuple, type(None)}:
         raise ProtocolError("a change is malformed")
     if {len(origins), len(counters)} - {1, len(keys)} or set(map(type, origins + counters)) - {int}:

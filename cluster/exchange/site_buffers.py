@@ -1,32 +1,36 @@
 """Holds the rows and keys of a confined site, undecoded and within limits, until a voter judges them."""
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 from weakref import WeakSet
 
 from exdbsql.cluster.exchange import frames
+from exdbsql.cluster.state_machine import ExchangeStore
 from exdbsql.schema.distribution.shipment import ScratchMap, TableShipment
 from exdbsql.schema.errors import OperationalError, ProtocolError
 from exdbsql.schema.sqlstate import PROGRAM_LIMIT_EXCEEDED
 from exdbsql.schema.threads.steps import BYTES_PER_ROW, Steps
 
-MAX_BYTES: Final = 1 << 30
 MAX_MEMORY_BYTES: Final = 64 << 20
-"""The limits for all buffers of one site. The second matters only for tables that cannot move to disk."""
+DISK_SHARE: Final = 4
+"""All buffers of one site can take that much memory, and this fraction of the free disk space."""
 
 _SHARE: Final = 16
 """A site's frames go to disk at this fraction of the size at which those of a trusted node do."""
 
-_FRAME_BYTES: Final = 1024
+_FRAME_BYTES: Final = 256
+"""The memory that a frame takes even if it is on disk."""
+
 _EMPTY_TALLY_BYTES: Final = 16
 
 
 class SiteBuffer(frames.ShipmentReader):
     """The frames of one operation. They can be read repeatedly. `buffers` has all those of the site."""
 
-    def __init__(self, map_on_disk: Callable[[str, int], ScratchMap | None], buffers: "WeakSet[SiteBuffer]") -> None:
-        super().__init__(map_on_disk)
+    def __init__(self, store: ExchangeStore, buffers: "WeakSet[SiteBuffer]") -> None:
+        super().__init__(store.map_on_disk)
+        self._store = store
         self.counts = Counter[str]()
         self.size = self.memory = 0
         self._frames: dict[str, list[tuple[ScratchMap, int, bool]]] = {}  # a map, a key in it, and `by_column`
@@ -40,11 +44,14 @@ class SiteBuffer(frames.ShipmentReader):
         if isinstance(self._map, dict):
             on_disk = self._map_on_disk(table, _SHARE * memory // BYTES_PER_ROW)
             self._map = self._map if on_disk is None else on_disk
-        if isinstance(self._map, dict):
-            _check(memory, MAX_MEMORY_BYTES)
-            self.memory += size
         self.size += size
-        _check(sum(one.size for one in self._buffers), MAX_BYTES)
+        if isinstance(self._map, dict):
+            self.memory += size
+        else:
+            self.memory, memory = self.memory + _FRAME_BYTES, memory - len(packed)
+            spilled = sum(one.size - one.memory for one in self._buffers)
+            _check(spilled, (spilled + self._store.free_disk_bytes()) // DISK_SHARE, "Free disk space on the voter")
+        _check(memory, MAX_MEMORY_BYTES, f"Run ALTER TABLE {table} SET (storage = auto) on the hub")
         self._map.update([(self.size, packed)])
         self._frames.setdefault(table, []).append((self._map, self.size, by_column))
         count = frames.count_changes(packed) if by_column else 0
@@ -55,7 +62,7 @@ class SiteBuffer(frames.ShipmentReader):
         for table, stored in self._frames.items():
             form, row_filter = self._forms[table]
             for number, (kept, key, by_column) in enumerate(stored, 1):
-                changes = frames.changes_from_wire(packed := kept.get(key, b""), by_column, row_filter)
+                changes = frames.changes_from_wire(packed := kept.get(key, b""), by_column, may_exclude=True)
                 if sum(len(one) - _EMPTY_TALLY_BYTES for one in changes.lineages if type(one) is bytes) > len(packed):
                     raise ProtocolError("many rows share their counter totals")
                 yield TableShipment(table, self.vectors[table], changes, form, number < len(stored), row_filter)
@@ -73,10 +80,10 @@ class SiteBuffer(frames.ShipmentReader):
         yield 0
 
 
-def _check(size: int, limit: int) -> None:
+def _check(size: int, limit: int, remedy: str) -> None:
     if size > limit:
         raise OperationalError(
             f"a confined site cannot send more than {limit >> 20} MB of rows and keys at once",
             sqlstate=PROGRAM_LIMIT_EXCEEDED,
-            hint="Exchange fewer tables or partitions at a time. A table with storage = memory has a lower limit.",
+            hint=f"{remedy}, or exchange fewer tables or partitions at a time.",
         )

@@ -12,6 +12,8 @@ from contextlib import ExitStack, closing, nullcontext, suppress
 from functools import partial
 from itertools import groupby
 from operator import attrgetter
+from shutil import disk_usage
+from tempfile import gettempdir
 from typing import TYPE_CHECKING, Final, TypeVar, cast
 
 from exdbsql.engine.ddl.index_problems import review_table
@@ -180,6 +182,10 @@ class Exchange:
         if store is None or cost * BYTES_PER_ROW <= placement.spill_bytes:
             return None
         return SpilledMap(self._database.disk) if store.is_on_disk or placement.allows_disk(store.definition) else None
+
+    def free_disk_bytes(self) -> int:
+        """The free space for the maps of `map_on_disk`."""
+        return disk_usage(self._database.disk.temporary_folder() or gettempdir()).free
 
     def _locked(
         self, steps: Steps[T], check: Callable[[], None] = lambda: None, between: Callable[[], None] = lambda: None

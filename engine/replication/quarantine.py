@@ -197,7 +197,7 @@ def leave_gaps(incoming: Incoming, rejections: Rejections) -> None:
     for one in dots.conflicts.quarantine.after(differences, incoming.final_knowledge()):
         if one.sender in senders:
             rows[one.sender] += 1
-            sizes[one.sender] += len(pack(one.row))
+            sizes[one.sender] += len(pack(one.row or one.key))
             if rows[one.sender] > MAX_ROWS or sizes[one.sender] > MAX_BYTES:
                 raise rejections.overflow_of(incoming.store)
     for one in entries:  # Each exchange brings them again, and need not log them again.

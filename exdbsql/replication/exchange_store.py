@@ -43,6 +43,7 @@ class ClusterExchangeStore:
         self.is_durable = sync is not None
         self.count_unknown_to = exchange.count_unknown_to
         self.map_on_disk = exchange.map_on_disk
+        self.free_disk_bytes = exchange.free_disk_bytes
         self.progress = exchange.progress
         self.replaced = exchange.replaced
         self.quarantined = exchange.quarantined

@@ -19,6 +19,9 @@ Condition: TypeAlias = Callable[[Any], bool]
 EXCLUDED: Final = False
 """Takes the place of a changed row that a filter rejects. The receiver may hold an earlier version that passed."""
 
+MAX_PIECE_BYTES: Final = 2 << 20
+"""The decoded size of a piece that a confined site sends. EXCLUDED takes the place of a larger row."""
+
 
 class RowFilter(NamedTuple):
     """A compiled row filter. It has `matches_key` if it reads only the primary key."""

@@ -203,6 +203,9 @@ class ModelStore:
                         dot = (self.node_id, counter)
                     self.rows[table][key] = (row, dot)
 
+    def free_disk_bytes(self) -> int:
+        return 0
+
     def map_on_disk(self, table: str, cost: int) -> None:
         return None
 

@@ -25,7 +25,7 @@ def checked_keys(store: StoredTable, keys: Sequence[Key], rows: Sequence[Row | N
         whole: Any = (
             rows
             if all(rows)
-            else [row_of_key(table, key) if row is None else row for key, row in zip(keys, rows, strict=True)]
+            else [row if type(row) is tuple else row_of_key(table, key) for key, row in zip(keys, rows, strict=True)]
         )
         columns = list(zip(*whole, strict=True))
         is_valid = all(_are_stored(one.type, values) for one, values in zip(table.columns, columns, strict=True))

@@ -32,7 +32,15 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot, DotSet
 from exdbsql.schema.distribution.hybrid_clock import latest_plausible
 from exdbsql.schema.distribution.knowledge import Knowledge, is_site_filter, site_filter
-from exdbsql.schema.distribution.shipment import Change, ChangeColumns, ScratchMap, TableShipment, columns_of
+from exdbsql.schema.distribution.shipment import (
+    EXCLUDED,
+    MAX_PIECE_BYTES,
+    Change,
+    ChangeColumns,
+    ScratchMap,
+    TableShipment,
+    columns_of,
+)
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, OperationalError, ProgrammingError, ProtocolError
 from exdbsql.schema.model.admissions import Admission
 from exdbsql.schema.model.partition_tree import ancestors_of
@@ -169,6 +177,10 @@ class Submission:
     def permitted(self, some: Sequence[Change], target: MergeTarget) -> tuple[Sequence[Change], Sequence[Change]]:
         """Apply rule 3. Return the changes that pass and those that lose against a delete, and refuse the others."""
         changes = columns_of(some)
+        if EXCLUDED in changes.rows:
+            large = {one[0]: _too_large(self._store, one[0]) for one in changes if one[1] is EXCLUDED}
+            self._pending.rejections.refuse(self._site.node_id, self._store, large)
+            changes = changes.only([key not in large for key in changes.keys])
         judges_tombstones = None in changes.rows and self._judges_tombstones()
         tests = {
             kind: dict[Key, Row]()
@@ -210,7 +222,9 @@ class Submission:
         """A change from the future is refused, and keeps its own totals for a retry."""
         may_delete = self._rights.of(self._site, self._store, "DELETE").is_granted
         return [
-            with_own_totals(self._store, one, self._is_own, max(self._latest, one[3]), may_delete=may_delete)
+            one[:4]
+            if one[1] is EXCLUDED
+            else with_own_totals(self._store, one, self._is_own, max(self._latest, one[3]), may_delete=may_delete)
             for one in changes
         ]
 
@@ -266,6 +280,15 @@ class Submission:
 
 def _refused(right: Right, view: Transaction, rows: dict[Key, Row]) -> dict[Key, Error]:
     return {key: right.refusal() for key in compress(rows, map(not_, right.allows(view, list(rows.values()))))}
+
+
+def _too_large(store: StoredTable, key: Key) -> Error:
+    return OperationalError(
+        f"a confined site cannot send a row of more than {MAX_PIECE_BYTES >> 20} MB: "
+        f"{key_text(store, key):.200} of table {store.name}",
+        sqlstate=PROGRAM_LIMIT_EXCEEDED,
+        hint="Shorten or delete the row on the site, or set on_error = 'quarantine' to send the other rows.",
+    )
 
 
 def _from_the_future() -> Error:

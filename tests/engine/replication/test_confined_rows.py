@@ -408,7 +408,7 @@ def test_wide_rows_are_sent_in_smaller_frames(chain, monkeypatch):
     assert net.scatter(1, 0).taken == {("t", 1, 0): 9}
     assert max(len(frame[5]) for frame in net.heard[0] if frame[1] == frames.SHIPMENT) <= 500
     net.run(1, "INSERT INTO t VALUES (repeat('x', 500), 'site1')")
-    with pytest.raises(Error, match="cannot send a row of more"):
+    with pytest.raises(Error, match="cannot send a key of more"):
         net.scatter(1, 0)
 
 
@@ -735,9 +735,8 @@ def test_a_delete_and_its_cascades_can_travel_separately(chain):
     assert ids(net, 0) == ["secret"]
 
 
-@pytest.mark.parametrize("limit", ["MAX_BYTES", "MAX_MEMORY_BYTES"])
-def test_the_buffers_of_a_site_have_a_common_limit(chain, monkeypatch, limit):
-    monkeypatch.setattr(site_buffers, limit, 5000)
+def test_the_buffers_of_a_site_have_a_common_limit(chain, monkeypatch):
+    monkeypatch.setattr(site_buffers, "MAX_MEMORY_BYTES", 4000)
     net = chain()
     net.run(1, "INSERT INTO t VALUES (repeat('x', 1000), 'site1')")
     net.run(2, "INSERT INTO t VALUES (repeat('y', 1000), 'site2')")
@@ -759,9 +758,16 @@ def test_the_buffers_of_a_site_have_a_common_limit(chain, monkeypatch, limit):
 @pytest.mark.rocksdb
 def test_a_large_shipment_waits_on_disk(chain, monkeypatch, tmp_path):
     monkeypatch.setattr(site_buffers, "MAX_MEMORY_BYTES", 40_000)
-    net = chain(QUARANTINE, folder=tmp_path, sites=(1,))
+    net = chain(QUARANTINE, "ALTER TABLE t SET (storage = memory)", folder=tmp_path, sites=(1,))
     net.hosts[0].engine.placement.spill_bytes = 500_000
     net.run(1, "INSERT INTO t SELECT i, 'site' || 1 + i / 3000 FROM generate_series(1, 3000) i")
+    with pytest.raises(Error, match="at once") as caught:
+        net.scatter(1, 0)
+    net.everywhere(caught.value.hint.removeprefix("Run ").partition(" on the hub")[0])
+    with monkeypatch.context() as patch, pytest.raises(Error, match="at once") as caught:
+        patch.setattr(site_buffers, "DISK_SHARE", 1 << 60)
+        net.scatter(1, 0)
+    assert caught.value.hint.startswith("Free disk space")
     report = net.gather(0, 1)
     assert [sum(one.values()) for one in (report.travelled, report.taken, report.quarantined)] == [3000, 2999, 1]
 
@@ -833,3 +839,38 @@ def test_a_hub_with_many_sites_sweeps_less_often(chain, monkeypatch):
         net.settle()
         left.append(net.hosts[0].engine.exchange.tombstones("t"))
     assert left == [0, 1, 0]
+
+
+@pytest.mark.parametrize("options", ["", "WITH (counters = 'n')"])
+def test_a_row_that_is_too_large_holds_back_only_itself(chain, options):
+    net = chain(
+        f"CREATE DISTRIBUTED TABLE u (id int PRIMARY KEY, n int NOT NULL, note text) {options}",
+        "CREATE DISTRIBUTED TABLE v (id int PRIMARY KEY REFERENCES u)",
+        "GRANT ALL ON u, v TO sites",
+    )
+    net.run(0, "INSERT INTO u VALUES (1, 1)")
+    net.gather(1, 0)
+    net.run(1, "INSERT INTO u VALUES (2, 1)", "UPDATE u SET n = 2, note = repeat('x', 2100000)")
+    net.run(1, "INSERT INTO u VALUES (3, 2)", "INSERT INTO v VALUES (2), (3)")
+    with pytest.raises(Error, match=r"more than 2 MB: \(id\)=\(1\)"):
+        net.scatter(1, 0)
+    net.everywhere("ALTER TABLE u SET (on_error = quarantine)")
+    for keep in ("discard", None):
+        assert net.scatter(1, 0).quarantined == {("u", 0): 2, ("v", 0): 1}
+        net.hosts[0].do("resolve_quarantined", {"u": None}, None, keep=keep)
+        net.gather(1, 0)
+        assert net.run(0, "SELECT id, n FROM u") == [(1, 1), (3, 2)]
+    assert net.run(0, "SELECT action, sqlstate FROM exdb_quarantine WHERE relname = 'u'") == [("exclude", "54000")] * 2
+    net.evict(1, 0)
+    net.run(1, "UPDATE u SET note = NULL")
+    net.gather(0, 1)
+    assert net.run(0, "SELECT id, n FROM u") == [(1, 2), (2, 2), (3, 2)]
+    assert not net.run(0, "SELECT node FROM exdb_quarantine")
+
+
+def test_a_large_row_of_the_hub_does_not_stop_a_site_that_sends_to_a_lagging_voter(chain):
+    net = chain(policy="true", voters=(0, 10))
+    net.run(0, "UPDATE t SET shop = repeat('x', 2100000) WHERE id = 'a'")
+    net.gather(1, 0)
+    net.run(1, "INSERT INTO t VALUES ('c')")
+    assert net.scatter(1, 10).taken == {("t", 1, 10): 1}
