@@ -3,9 +3,12 @@
 import pytest
 
 from exdbsim.chain import Chain
+from exdbsim.chain_deletes import ChainDeletes
 from exdbsim.checks import Violation
 from exdbsim.runs import counts_of
+from exdbsql.engine.replication import counter_merge, quarantine
 from exdbsql.engine.replication.rejections import Rejections
+from exdbsql.engine.replication.sites import submissions
 from exdbsql.engine.replication.sites.deliveries import Delivery
 from exdbsql.engine.replication.sites.rights import Right
 from exdbsql.engine.replication.sites.submissions import Submission
@@ -19,8 +22,9 @@ from exdbsql.engine.replication.sites.submissions import Submission
         pytest.param(range(14, 300), marks=pytest.mark.soak),
     ],
 )
-def test_confined_sites_converge(seeds):
-    assert counts_of("chain", seeds)["sold"]
+@pytest.mark.parametrize("mode", ["chain", "chain-deletes"])
+def test_confined_sites_converge(mode, seeds):
+    assert counts_of(mode, seeds)["sold"]
 
 
 @pytest.mark.slow
@@ -40,3 +44,23 @@ def test_a_broken_rule_is_found(monkeypatch, bug):
     monkeypatch.setattr(*bug)
     with pytest.raises(Violation):
         [Chain(seed).run() for seed in range(30)]
+
+
+def trusting_relays(self, winning_deletes=Submission._winning_deletes):
+    return (lambda dot: True) if self._site.relays else winning_deletes(self)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "bug",
+    [
+        (quarantine, "reject_cascades", lambda pending, links: ()),
+        (submissions, "covers_all", lambda known, foreign: True),
+        (Submission, "_winning_deletes", trusting_relays),
+        (counter_merge, "_cleared", lambda sent, known: known.deleted()),
+    ],
+)
+def test_a_broken_rule_for_deletes_is_found(monkeypatch, bug):
+    monkeypatch.setattr(*bug)
+    with pytest.raises(Violation):
+        [ChainDeletes(seed).run() for seed in range(14)]

@@ -237,6 +237,7 @@ class Submission:
         """A tombstone wins against an update, if the role could not insert the row again.
 
         A site that has seen the delete may have a newer row from another voter, so this voter must first catch up.
+        It has not while it has gaps: the versions that a quarantined change replaces count as received.
         A retry cannot tell, because the quarantine does not keep the site's vector.
         """
         right = partial(self._rights.of, self._site, self._store)
@@ -248,7 +249,8 @@ class Submission:
             return lambda _: False
         assert self._claimed is not None
         foreign = {one: last for one, last in self._claimed.bound.items() if node_of(one) != self._site.node_id}
-        unsure = NO_DOTS if covers_all(self._dots.knowledge, foreign) else self._claimed.offered
+        known = self._dots.knowledge
+        unsure = NO_DOTS if not known.gaps and covers_all(known, foreign) else self._claimed.offered
         return lambda dot: dot not in unsure
 
     def _postpone(self, right: Right, rows: dict[Key, Row]) -> None:

@@ -874,3 +874,19 @@ def test_a_large_row_of_the_hub_does_not_stop_a_site_that_sends_to_a_lagging_vot
     net.gather(1, 0)
     net.run(1, "INSERT INTO t VALUES ('c')")
     assert net.scatter(1, 10).taken == {("t", 1, 10): 1}
+
+
+def test_an_old_tombstone_does_not_win_while_an_update_is_quarantined(chain):
+    net = chain(QUARANTINE, NEWEST, grant="SELECT, UPDATE", voters=(0, 10))
+    net.run(0, "DELETE FROM t")
+    net.gather(10, 0)
+    net.run(10, "INSERT INTO t VALUES ('a', 'site1', 1)")
+    net.gather(1, 10)
+    for voter in (10, 0):
+        net.run(1, "UPDATE t SET n = n + 1")
+        net.scatter(1, voter)
+    for _ in range(2):
+        net.gather(0, 10)
+        net.scatter(1, 0, 10)
+    assert net.run(0, "SELECT n FROM t") == net.run(10, "SELECT n FROM t") == [(3,)]
+    assert not net.run(0, "SELECT node FROM exdb_quarantine")

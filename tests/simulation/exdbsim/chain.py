@@ -43,15 +43,18 @@ class Chain(Scenario):
             sites=(*HONEST, FORGER),
             folder=folder if storage == "disk" else None,
         )
-        clock = count(1_800_000_000_000_000, 100)
-        for host in net.hosts.values():
-            host.engine.clock_us = lambda: next(clock)
+        self.use_one_clock()
         self.keep = "target" if rule == "error" else None
         exchange = net.hosts[FORGER].engine.exchange
         read = exchange.read_changes
         exchange.read_changes = lambda *arguments: (piece and self.forged(piece) for piece in read(*arguments))
         net.run(0, "INSERT INTO stock VALUES (1, 0)")
         return net
+
+    def use_one_clock(self):
+        clock = count(1_800_000_000_000_000, 100)
+        for host in self.net.hosts.values():
+            host.engine.clock_us = lambda: next(clock)
 
     def forged(self, piece):
         others = {host.engine.origin: 1 << 51 for host in self.net.hosts.values() if host.id != FORGER}
@@ -102,6 +105,7 @@ class Chain(Scenario):
     def clash(self):
         """Check rule 4 after all nodes agree."""
         net, author = self.net, self.rng.choice((0, 1))
+        net.everywhere("ALTER TABLE note DISABLE ROW LEVEL SECURITY")
         for node in (author, 10):
             net.run(node, f"INSERT INTO note VALUES (0, {node})")
         net.scatter(1, 0)

@@ -13,6 +13,7 @@ from exdbsim.advisory_world import AdvisoryWatchWorld
 from exdbsim.blackouts import Blackouts
 from exdbsim.build_machine import BuildMachine
 from exdbsim.chain import Chain
+from exdbsim.chain_deletes import ChainDeletes
 from exdbsim.checks import Excused
 from exdbsim.column_world import ColumnWorld
 from exdbsim.confined_star import ConfinedStar
@@ -102,6 +103,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "evictions": lambda seed, trace: EvictionWorld(seed),
     "cascades": lambda seed, trace: CascadeWorld(seed),
     "chain": lambda seed, trace: Chain(seed),
+    "chain-deletes": lambda seed, trace: ChainDeletes(seed),
     "policies": lambda seed, trace: PolicyWorld(seed),
     "ranges": lambda seed, trace: RangeWorld(seed),
     "scopes": Wanderings,
