@@ -890,3 +890,19 @@ def test_an_old_tombstone_does_not_win_while_an_update_is_quarantined(chain):
         net.scatter(1, 0, 10)
     assert net.run(0, "SELECT n FROM t") == net.run(10, "SELECT n FROM t") == [(3,)]
     assert not net.run(0, "SELECT node FROM exdb_quarantine")
+
+
+def test_a_discard_keeps_a_move_that_the_hub_has_repeated(chain):
+    net = chain(QUARANTINE, NEWEST, voters=(0, 10))
+    net.scatter(0, 1, 10)
+    move = "UPDATE t SET shop = 'site2' WHERE id = 'a'"
+    net.run(10, move)
+    net.gather(2, 10)
+    net.admit(2, relays=True)
+    assert net.scatter(2, 0).quarantined
+    net.admit(2)
+    net.run(0, move)
+    net.hosts[0].do("resolve_quarantined", {"t": None}, None, keep="discard")
+    net.scatter(0, 1, 2)
+    assert [ids(net, 1), ids(net, 2)] == [["b"], ["a", "secret"]]
+    assert not net.run(0, "SELECT node FROM exdb_quarantine")
