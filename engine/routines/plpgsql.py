@@ -117,11 +117,10 @@ def compile_block(body: str, host: RoutineHost, setting: Setting) -> Callable[[T
 
 def compile_trigger(call: TriggerCall, host: RoutineHost, setting: Setting) -> TriggerFunction:
     """Compile the function of a trigger for one relation and event."""
-    trigger, names = call.trigger, host.names()
-    routine = next(one for one in names.dictionary.routines[trigger.function] if not one.inputs)
-    oid = names.dictionary.oid_of.relation(trigger.relation)
+    routine, oid = call.routine, host.names().dictionary.oid_of.relation(call.trigger.relation)
+    assert routine is not None
     frame = partial(_trigger_frame, call, routine, oid)
-    return _linked((call, routine, oid), routine, frame, _options(routine.body, host, setting), host)
+    return _linked((call, oid), routine, frame, _options(routine.body, host, setting), host)
 
 
 def _trigger_frame(call: TriggerCall, routine: Routine, oid: int) -> "_Frame":

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from itertools import chain
 from typing import Any, Final
 
 from exdbsql.engine.query.bind_statement import result_columns
@@ -83,7 +82,7 @@ class _SqlFunction:
     def _present(self, dictionary: Dictionary, done: int) -> _SqlFunction:
         """The routine as a dictionary has it, if it can continue this call after `done` statements. Else raise 40001."""
         call, old = self._call, self._call.routine
-        for new in (one for one in chain(*dictionary.routines.values()) if dictionary.oid_of.routine(one) == call.oid):
+        if (new := call.routine_in(dictionary)) is not None:
             now = typed_call(dictionary, new, Polymorphism(None, TEXT))
             function = _SqlFunction(call._replace(routine=new), self._host)
             has_same_types = now.argument_types == call.argument_types and now.result_type in (call.result_type, RECORD)

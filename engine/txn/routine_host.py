@@ -6,6 +6,7 @@ the host, which runs them through the statement pipeline. Generated code finds t
 
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
+from itertools import chain
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from exdbsql.engine.mvcc.base.versions import Row
@@ -44,18 +45,39 @@ class RoutineCall(NamedTuple):
     oid: int = 0
     owner: str = ""
 
+    def routine_in(self, dictionary: Dictionary) -> Routine | None:
+        """The routine with the call's OID, under any name. Failing that, the one that has taken its signature."""
+        namesakes = [one for one in dictionary.routines.get(self.routine.name, ()) if one.key == self.routine.key]
+        for one in chain(namesakes, chain.from_iterable(dictionary.routines.values())):
+            if dictionary.oid_of.routine(one) == self.oid:
+                return one
+        return namesakes[0] if namesakes else None
+
     def collation_of(self, declared: SqlType) -> str | None:
         """The collation of an argument of a type."""
         return variable_collation(declared, self.collation)
 
 
 class TriggerCall(NamedTuple):
-    """A trigger for one event. `row_type` is the composite type of its relation, and `updated` are the columns of SET."""
+    """A trigger for one event.
+
+    Attributes:
+        row_type: the composite type of its relation.
+        routine, owner: its function, unless that is built in, and the function's owner in the same dictionary.
+        updated: the columns of SET.
+    """
 
     trigger: Trigger
     event: Event
     row_type: SqlType
+    routine: Routine | None = None
+    owner: str = ""
     updated: frozenset[str] = frozenset()
+
+    def bound_in(self, dictionary: Dictionary) -> "TriggerCall":
+        """The call with the function that the trigger names in a dictionary."""
+        routine = next((one for one in dictionary.routines.get(self.trigger.function, ()) if not one.inputs), None)
+        return self._replace(routine=routine, owner=dictionary.access.acl(routine.key).owner if routine else "")
 
 
 Columns = tuple[tuple[str, SqlType], ...]

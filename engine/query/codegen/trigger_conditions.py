@@ -16,7 +16,8 @@ def compile_triggers(bound: BoundTriggers, catalog: Catalog) -> RelationTriggers
     triggers: list[CompiledTrigger] = []
     for trigger, condition in bound.triggers:
         test = None if condition is None else _condition_function(condition, catalog)
-        triggers += [CompiledTrigger(TriggerCall(trigger, event, bound.row_type), test) for event in trigger.events]
+        calls = (TriggerCall(trigger, event, bound.row_type).bound_in(catalog.dictionary) for event in trigger.events)
+        triggers += [CompiledTrigger(call, test) for call in calls]
     return RelationTriggers(bound.table, tuple(triggers), bound.generated_from)
 
 

@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 
 from exdbsql.engine.query.runtime.window_ranges import SKIPPED
 from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction
-from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.schema.model.access import SUPERUSER, ObjectKey
 from exdbsql.schema.model.dictionary import Dictionary
 
 IsolatedCompiler = Callable[[Dictionary, RoutineCall], RoutineFunction]
@@ -24,7 +24,7 @@ class Callee:
         (self._compile_isolated,) = _isolated_compilers  # An index would hide a later failure.
         self._call = call
         self._dictionary = dictionary
-        self._routines, self._access = dictionary.routines, dictionary.access
+        self._latest = dictionary, call, call.routine.key  # One value, because sessions share it.
         self._without_session: RoutineFunction | None = None
 
     def find(self, txn: Any, found: list[RoutineFunction | None], role: str = "") -> RoutineFunction:
@@ -34,22 +34,29 @@ class Callee:
             function = self._without_session or self._compile_isolated(self._dictionary, self._call)
             self._without_session = function
         else:
-            user = role or txn.given_values.current_user
-            if user != SUPERUSER and not self._call.is_support:  # Plans do not list the calls of definitions.
-                txn.dictionary.access.require(user, self._call.routine.key, "EXECUTE")
-            function = host.function(self._current(txn.dictionary))
+            user, (known, call, key) = role or txn.given_values.current_user, self._current(txn.dictionary)
+            if user != SUPERUSER and not call.is_support:  # Plans do not list the calls of definitions.
+                known.access.require(user, key, "EXECUTE")
+            function = host.function(call)
         found[0] = function
         return function
 
-    def _current(self, dictionary: Dictionary) -> RoutineCall:
-        """The call with the routine's present definition. The code of a table's constraints outlives its replacement."""
-        if dictionary.routines is not self._routines or dictionary.access is not self._access:
-            self._routines, self._access, old = dictionary.routines, dictionary.access, self._call.routine
-            owner = dictionary.access.acl(old.key).owner
-            for routine in dictionary.routines.get(old.name, ()):
-                if routine.signature == old.signature and (routine is not old or owner != self._call.owner):
-                    self._call = self._call._replace(routine=routine, owner=owner)
-        return self._call
+    def _current(self, dictionary: Dictionary) -> tuple[Dictionary, RoutineCall, ObjectKey]:
+        """The last dictionary that had the routine, the call with its definition there, and the key of its privileges.
+
+        Running statements, cursors and the code of a table's constraints outlive DDL on the routine.
+        """
+        known, call, _ = latest = self._latest
+        if dictionary.routines is known.routines and dictionary.access is known.access:
+            return latest
+        if (new := self._call.routine_in(dictionary)) is None:
+            return latest
+        old, owner = call.routine, dictionary.access.acl(new.key).owner
+        has_same_form = len(new.arguments) == len(old.arguments) and new.returns_set == old.returns_set
+        if has_same_form and (new is not old or owner != call.owner):
+            call = call._replace(routine=new, owner=owner)
+        self._latest = latest = dictionary, call, new.key
+        return latest
 
 
 _NO_STATE: Any = object()

@@ -51,7 +51,7 @@ class NameStates:
             state = self._states[name] = (
                 _state(self.definitions, self.names, name),
                 routines,
-                [access.acl(one.key).owner for one in routines or ()],
+                [(dictionary.oid_of.routine(one), access.acl(one.key).owner) for one in routines or ()],
                 dictionary.oid_of.owner_seed(name),
                 user == SUPERUSER or access.allows(user, schema_key(name), "USAGE"),
             )

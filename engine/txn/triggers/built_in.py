@@ -4,8 +4,10 @@ from typing import Final
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.txn.routine_host import TriggerCall, TriggerFunction
-from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.errors import OperationalError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS
+from exdbsql.schema.sqlstate import UNDEFINED_FUNCTION
 
 _PROTOCOL_VIOLATED: Final = "39P01"
 
@@ -33,5 +35,7 @@ def _suppress_redundant_updates(call: TriggerCall) -> TriggerFunction:
 def built_in_function(call: TriggerCall) -> TriggerFunction:
     """Make the function of a trigger that names one of `BUILT_IN_TRIGGER_FUNCTIONS`."""
     name = call.trigger.function
+    if name not in BUILT_IN_TRIGGER_FUNCTIONS:  # Another session may drop the function of a temporary trigger.
+        raise ProgrammingError(f"function {bare_name(name)}() does not exist", sqlstate=UNDEFINED_FUNCTION)
     folder = BUILT_IN_TRIGGER_FUNCTIONS[name]
     return folder.load("triggers", "TRIGGER_FUNCTIONS")[name](call) if folder else _suppress_redundant_updates(call)

@@ -109,8 +109,9 @@ def _fire(txn: "Transaction", events: Iterable[DeferredEvent]) -> None:
 
 
 def _current_function(txn: "Transaction", queued: CompiledTrigger) -> TriggerFunction | None:
-    trigger = _current_trigger(txn, queued)
-    return CompiledTrigger(queued.call._replace(trigger=trigger), None).function(txn, {}) if trigger else None
+    if (trigger := _current_trigger(txn, queued)) is None:
+        return None
+    return CompiledTrigger(queued.call._replace(trigger=trigger).bound_in(txn.dictionary), None).function(txn, {})
 
 
 def _current_trigger(txn: "Transaction", queued: CompiledTrigger) -> Trigger | None:

@@ -38,8 +38,7 @@ class CompiledTrigger:
 
     def function(self, txn: "Transaction", transition_tables: Mapping[str, Sequence[Row]]) -> TriggerFunction:
         """The function, for the rest of one statement."""
-        name = self.call.trigger.function
-        if name in BUILT_IN_TRIGGER_FUNCTIONS and name not in txn.dictionary.routines:
+        if self.call.routine is None:
             return built_in_function(self.call)
         host = txn.given_values.host
         assert host is not None, "only sessions run statements with triggers"

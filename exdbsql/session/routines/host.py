@@ -103,7 +103,8 @@ class SessionHost:
             return known[1]
         if len(self._by_identity) >= _KEPT_FUNCTIONS:
             self.forget()
-        routine, owner = (call.routine, call.owner) if isinstance(call, RoutineCall) else self._trigger_routine(call)
+        routine, owner = call.routine, call.owner
+        assert routine is not None
         function = self._functions.get(call)
         if function is None or function.routine is not routine:
             function = SessionFunction(
@@ -112,13 +113,8 @@ class SessionHost:
         self._functions[call], self._by_identity[id(call)] = function, (call, function)
         return function
 
-    def _trigger_routine(self, call: TriggerCall) -> tuple[Routine, str]:
-        known = self.session.dictionary
-        routine = next(one for one in known.routines[call.trigger.function] if not one.inputs)
-        return routine, known.access.acl(routine.key).owner
-
     def _owner(self, routine: Routine, former: str) -> str:
-        """A statement may outlive its routine. The name then has no owner, or the owner of other code."""
+        """The present owner of this very definition, or `former` if DDL has renamed, replaced or dropped it."""
         known = self.session.dictionary
         return known.access.acl(routine.key).owner if routine in known.routines.get(routine.name, ()) else former
 

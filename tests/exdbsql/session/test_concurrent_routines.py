@@ -422,3 +422,42 @@ def test_a_waiting_call_does_not_mix_two_bodies(s):
     s.run(s.one, "COMMIT")
     with pytest.raises(exdbsql.ConflictError, match="changed during its call"):
         finish()
+
+
+def test_a_statement_keeps_the_renamed_function_of_its_triggers(s):
+    rename = "IF NEW.n = 1 AND TG_WHEN = 'BEFORE' THEN ALTER FUNCTION f RENAME TO g; END IF"
+    s.define("FUNCTION f() RETURNS trigger", f"BEGIN {rename}; INSERT INTO log VALUES (NEW.n); RETURN NEW; END")
+    for when in ("before", "after"):
+        s.run(s.one, f"CREATE TRIGGER t_{when} {when} INSERT ON item FOR EACH ROW EXECUTE FUNCTION f()")
+    assert s.run(s.one, "INSERT INTO item (n) VALUES (1), (2)", "SELECT sum(n) FROM log") == [(6,)]
+
+
+def test_a_cursor_follows_its_function_and_not_the_name(s):
+    s.define("FUNCTION f() RETURNS int", "BEGIN RETURN 1; END")
+    s.run(s.one, "BEGIN", "DECLARE k CURSOR FOR SELECT f() FROM c", "ALTER FUNCTION f RENAME TO g")
+    assert s.run(s.one, "CREATE FUNCTION f() RETURNS int RETURN 2", "FETCH k") == [(1,)]
+
+
+def test_a_cached_plan_follows_the_name_to_an_equal_function(s):
+    s.define("FUNCTION f() RETURNS int", "BEGIN RETURN 1; END")
+    s.run(s.one, "SELECT f()", "ALTER FUNCTION f RENAME TO g", "CREATE OR REPLACE FUNCTION g() RETURNS int RETURN 2")
+    s.define("FUNCTION f() RETURNS int", "BEGIN RETURN 1; END")
+    assert s.run(s.one, "SELECT f()") == [(1,)]
+
+
+def test_a_rename_grants_no_execute_to_a_running_statement(s):
+    s.define("FUNCTION f() RETURNS int", "BEGIN RETURN 1; END")
+    s.run(s.one, "CREATE ROLE ann", "GRANT ALL ON c TO ann", "REVOKE ALL ON FUNCTION f FROM PUBLIC")
+    s.set("row_locks = optimistic")
+    s.run(s.one, "ALTER TABLE c ALTER n SET DEFAULT f()", "SELECT pg_advisory_lock(1)")
+    s.run(s.two, "SET ROLE ann", "BEGIN")
+    finish = s.blocked(s.two, "INSERT INTO c SELECT 4 FROM pg_advisory_lock(1) RETURNING n")
+    s.run(s.one, "ALTER FUNCTION f RENAME TO g", "SELECT pg_advisory_unlock(1)")
+    assert state_of(finish) == "42501"
+
+
+def test_a_temporary_trigger_reports_its_dropped_function(s):
+    s.define("FUNCTION f() RETURNS trigger", "BEGIN RETURN NEW; END")
+    s.run(s.two, "CREATE TEMP TABLE own (n int)", "CREATE TRIGGER t BEFORE INSERT ON own EXECUTE FUNCTION f()")
+    s.run(s.one, "DROP FUNCTION f", "CREATE TABLE later AS SELECT 1")
+    assert state_of(s.run, s.two, "INSERT INTO own TABLE later") == "42883"

@@ -85,3 +85,18 @@ def test_a_security_definer_that_loses_its_name_keeps_its_owner(log_in, change):
     body = f"BEGIN IF n = 1 THEN {change}; END IF; RETURN current_user; END"
     ann.run(f"CREATE FUNCTION who(n int) RETURNS text SECURITY DEFINER LANGUAGE plpgsql AS '{body}'")
     assert ann.run("SELECT who(n) FROM generate_series(1, 2) n")[1] == [("ann",), ("ann",)]
+
+
+def test_a_trigger_follows_the_options_and_the_owner_of_its_function(log_in):
+    admin, ann = log_in("exdb"), log_in("ann")
+    create = "CREATE OR REPLACE FUNCTION stamp() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS '{}'"
+    ann.run("CREATE TABLE signed (id serial, who text)")
+    admin.run(create.format("BEGIN RETURN NEW; END"))
+    admin.run("CREATE TRIGGER stamp AFTER INSERT ON signed FOR EACH ROW EXECUTE FUNCTION stamp()")
+    admin.run(insert := "INSERT INTO signed DEFAULT VALUES")
+    admin.run("ALTER FUNCTION stamp OWNER TO ann")
+    ann.run(create.format("BEGIN UPDATE signed SET who = current_user WHERE id = NEW.id; RETURN NEW; END"))
+    admin.run(insert)
+    ann.run("ALTER FUNCTION stamp SECURITY INVOKER")
+    admin.run(insert)
+    assert admin.run("SELECT who FROM signed ORDER BY id")[1] == [(None,), ("ann",), ("exdb",)]

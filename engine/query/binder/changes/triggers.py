@@ -20,6 +20,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_references import keys_to_rows
 from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.row_types import row_type
+from exdbsql.schema.model.search_path import note_names
 from exdbsql.schema.model.table import ONLY_CHECKS, ReferentialAction, Table, TableKind, View
 from exdbsql.schema.model.triggers import Event
 from exdbsql.schema.syntax.parse import parse_statement
@@ -60,6 +61,7 @@ def bound_triggers(dictionary: Dictionary, table: Table) -> BoundTriggers:
         (one, None if one.condition is None else bound_condition(dictionary, table, one.condition))
         for one in dictionary.triggers.get(table.name, ())
     )
+    note_names(*(one.function for one, _ in triggers))
     generated_from = tuple(
         (table.columns[at].name, frozenset(part.name for part in walk(value) if isinstance(part, Column)))
         for at, value in generated_columns(table, dictionary, NEW_REL)
