@@ -9,7 +9,7 @@ from exdbsql.cluster.exchange import frames, tasks
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.state_machine import ExchangeStore, Vector
 from exdbsql.cluster.transport.wire import Frame
-from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.knowledge import Knowledge, site_filter
 from exdbsql.schema.distribution.shipment import Phase, Progress, TableShipment
 from exdbsql.schema.errors import ClusterError, Error, ProtocolError
 from exdbsql.schema.threads.steps import BLOCKED, Steps
@@ -162,8 +162,10 @@ class Operation(ABC):
             raise ClusterError(f"node {node_id} cannot be reached, so nothing was shipped to or from any node")
 
 
-def count_unknown(store: ExchangeStore, known: Mapping[str, Vector], filters: Mapping[str, str]) -> int:
+def count_unknown(store: ExchangeStore, node_id: int, known: Mapping[str, Vector], filters: Mapping[str, str]) -> int:
     """The number of rows and tombstones that a shipment to a node with these vectors has to read."""
+    if store.is_confined(node_id):
+        filters = {table: site_filter(filters.get(table)) for table in known}
     return sum(store.count_unknown_to(table, vector, filters.get(table)) for table, vector in known.items())
 
 

@@ -262,7 +262,7 @@ class Participant:
         self._tasks.start(guarded(), name)
 
     def _stream(self, origin: int, name: str, wanted: Mapping[str, Vector], filters: Mapping[str, str]) -> Steps[None]:
-        if (total := count_unknown(self._store, wanted, filters)) > tasks.TURN_ROWS:
+        if (total := count_unknown(self._store, origin, wanted, filters)) > tasks.TURN_ROWS:
             self._answers.send(origin, name, frames.progress_frame(name, Progress(Phase.TRANSFERRING, 0, total)))
         pieces = self._host.read_changes(origin, name, wanted, filters)
         if (yield from self._send_pieces(origin, name, pieces, frames.SHIPMENT)):

@@ -69,7 +69,7 @@ class Scatter(Operation):
         if self._store.is_confined(target):
             self._streams += 1
             self._run(self._stream([target], self._waiting.pop(target)))
-        elif self._asked and count_unknown(self._store, self._waiting[target], self._filters) > tasks.TURN_ROWS:
+        elif self._asked and count_unknown(self._store, target, self._waiting[target], self._filters) > tasks.TURN_ROWS:
             return
         lacks = {
             node: vectors if self._filters else {table: _common(vectors[table], own[table]) for table in own}
@@ -84,7 +84,7 @@ class Scatter(Operation):
             self._run(self._stream(group, wanted))
 
     def _stream(self, group: list[int], known: Mapping[str, Vector]) -> Steps[None]:
-        sent, total = 0, count_unknown(self._store, known, self._filters)
+        sent, total = 0, count_unknown(self._store, group[0], known, self._filters)
         begun = None  # the table of the last frame, which needs its last piece
         with closing(self._host.read_changes(group[0], self.name, known, self._filters)) as pieces:
             for piece in pieces:

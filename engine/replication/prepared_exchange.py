@@ -313,8 +313,8 @@ class PreparedExchange:
                 incoming.add(Piece(list(moved), list(moved.values()), piece.dots))
 
     def changes(self) -> Changes:
-        """By table, the rows of its keys."""
-        return [(one.store, one.writes) for one in self.live()]
+        """By table, the rows of its keys. A table without any must not count as changed (sites/deliveries.py, rule 1)."""
+        return [(one.store, one.writes) for one in self.live() if one.writes]
 
     def to_wire(self, *, with_rows: bool = True) -> list[Any]:
         """Encode the pending changes for the write-ahead log."""

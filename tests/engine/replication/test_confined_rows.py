@@ -8,7 +8,7 @@ import typed_samples
 from confined_network import ConfinedNetwork
 
 from exdbsql.cluster.exchange import confinement, coordinator, frames, site_buffers
-from exdbsql.engine.replication import pieces
+from exdbsql.engine.replication import pieces, shipments
 from exdbsql.engine.replication.sites.rights import Right
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import TableShipment
@@ -906,3 +906,19 @@ def test_a_discard_keeps_a_move_that_the_hub_has_repeated(chain):
     net.scatter(0, 1, 2)
     assert [ids(net, 1), ids(net, 2)] == [["b"], ["a", "secret"]]
     assert not net.run(0, "SELECT node FROM exdb_quarantine")
+
+
+def test_an_exchange_without_news_reads_no_rows_or_dots(chain, monkeypatch):
+    net = chain(*LINES, voters=(0, 10))
+    net.run(0, "INSERT INTO line VALUES (1, 'a'), (2, 'secret')")
+    for _ in range(2):
+        net.scatter(0, 1, 10)
+        net.gather(1, 0, 10)
+    read = []
+    monkeypatch.setattr(Right, "allows", lambda right, view, rows: read.extend(rows) or [True] * len(rows))
+    monkeypatch.setattr(shipments, "part_of", lambda block, counters: read.extend(counters) or {})
+    net.scatter(1, 0, 10)
+    net.gather(0, 1, 10)
+    net.gather(1, 0, 10)
+    net.scatter(0, 1)
+    assert not read
