@@ -126,6 +126,8 @@ class OutgoingRows:
         for store, indexes in self._indexes.items():
             if store.functional_indexes != indexes:
                 raise constraints.missing_table_conflict(store.name)
+        for writes in self.tables.values():
+            writes.rejected.clear()  # Only this node has them, so they must not decide the entry (R2).
         tables = tuple(map(without_spilled_rows, write_set.tables))
         rest = WriteSet(write_set.snapshot_position, tables, write_set.read_set, write_set.waivers)
         count, size = sum(map(len, self.tables.values())), sum(writes.size for writes in self.tables.values())

@@ -108,10 +108,11 @@ class Stages:
             self.by_id[stage_id] = Stage(node_id, self._engine.disk.new_space() if uses_disk else None)
         stage = self.by_id.get(stage_id)
         if stage is not None and number not in stage.parts:
-            stage.add(number, data)
-            is_large = stage.space is None and stage.size > FEW_BYTES and not placement.fits(_EXPANSION * stage.size)
+            size = stage.size + len(data)
+            is_large = stage.space is None and size > FEW_BYTES and not placement.fits(_EXPANSION * size)
             if is_large and placement.open_files():
                 stage.move_to(self._engine.disk.new_space())
+            stage.add(number, data)  # A rehearsal may start now. A later move would discard its rows.
         return stage
 
     def take(self, stage_id: bytes, count: int) -> Stage | None:

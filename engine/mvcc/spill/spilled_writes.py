@@ -80,7 +80,7 @@ class SpilledWrites(LargeWrites):
         staged: the `StagedBatch` that a rehearsal has prepared for the commit, or None.
         proofs: the checks of the commit that it has made, by subject, and the batch for a table in memory.
         claim_hashes: by the name of an index; see :mod:`exdbsql.engine.txn.claims`.
-        rejected: for each check that has failed on the origin, the batch at which it did.
+        rejected: for each check that has failed on the origin, the rows that the origin examines first.
         open_generation: the first step of their application, once their commit has decided on it.
     """
 

@@ -277,7 +277,7 @@ class SessionLocks(StatementLocks):
     def end(self) -> None:
         """Release the locks after a commit has been applied, or after a rollback. Call it if `active`."""
         self.release()
-        self._queue, self.queued_by, self._key_count = [], None, 0
+        self._queue, self.queued_by, self._key_count, self._expects_many = [], None, 0, False
         if self.ids.is_used:
             self.ids.end()
         if self.notifications.pending:

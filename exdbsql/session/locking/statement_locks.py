@@ -119,6 +119,7 @@ class StatementLocks(LockOwner):
     def expect(self, count: int) -> None:
         """Announce the locks of many rows, so that a lock on all rows can replace them from the start."""
         if count > self._most_keys:
+            self.settle()  # The queued locks must not escalate instead.
             self._key_count, self._expects_many = self._key_count + count, True
 
     def _escalate(self, store: StoredTable, single: Need, are_new: bool, is_claim: bool) -> bool:

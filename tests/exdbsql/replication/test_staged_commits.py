@@ -17,6 +17,7 @@ from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.durability import checkpoints
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.placement import Placement
+from exdbsql.engine.txn.foreign_key_checks import subject_of
 from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.replication import replicator, stage_sender, staged_rows
 from exdbsql.replication.state_machine import transaction_command
@@ -122,6 +123,32 @@ def test_nodes_without_room_for_the_copies_use_temporary_files(tmp_path, monkeyp
         assert everywhere(made, "SELECT id FROM t LIMIT 1") == (1 if has_folder else ROWS,)
         for database in made.databases.values():
             assert (database.engine.disk.is_open, database.engine.table("t").is_on_disk) == (has_folder, False)
+
+
+@pytest.mark.parametrize(("limit", "log"), [(511, 24), (512, 64)])
+def test_a_node_with_little_memory_keeps_a_short_log(tmp_path, monkeypatch, limit, log):
+    monkeypatch.setattr("exdbsql.open_database", partial(open_database, db_segment_size=limit << 20))
+    with nodes(tmp_path, ranks=(1,)) as made:
+        assert made.node(0)._runtime.replica.config.compact_bytes == log << 20
+
+
+@pytest.mark.slow
+def test_rows_that_an_outdated_rehearsal_has_rejected_do_not_decide_the_entry(made, monkeypatch):
+    con, rest = made.connect(0), staged_rows.OutgoingRows.rest
+
+    def with_rejected(rows, write_set):
+        ((store, writes),) = rows.tables.items()
+        (reference,) = made.databases[0].engine.links.outgoing[store]
+        writes.rejected[subject_of(reference)] = dict(writes.items())
+        return rest(rows, write_set)
+
+    con.execute("CREATE TABLE c (id int PRIMARY KEY, t int)")
+    con.execute("INSERT INTO c SELECT generate_series(1, 600), 7")
+    con.execute("ALTER TABLE c ADD FOREIGN KEY (t) REFERENCES t DEFERRABLE NOT VALID")
+    monkeypatch.setattr(staged_rows.OutgoingRows, "rest", with_rejected)
+    monkeypatch.setattr("exdbsql.engine.txn.certification._is_undisturbed", lambda *_: False)
+    con.execute("UPDATE c SET id = -id")
+    assert everywhere(made, "SELECT max(id) FROM c") == (-1,)
 
 
 def test_only_real_conflicts_abort_the_commits_in_flight_beside_a_load(made, monkeypatch):

@@ -1,0 +1,94 @@
+"""Another node changes rows between the lock requests of one large update, which must lose none of the changes.
+
+The table is in memory. The update must hold all its rows in the end, with short requests and a bounded number of locks.
+"""
+
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from random import Random
+
+import pytest
+
+import exdbsql
+from exdbsql.engine.placement import settings
+from exdbsql.engine.txn import row_locks
+from exdbsql.session.locking import statement_locks
+from exdbsql.session.locking.statement_locks import StatementLocks
+
+from ..exdbsql.real_nodes import nodes
+
+PER_REQUEST, MOST_KEYS = 3, 15
+
+
+@pytest.fixture
+def sessions(tmp_path, monkeypatch):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings())
+    monkeypatch.setattr(row_locks, "_KEYS_PER_REQUEST", PER_REQUEST)
+    monkeypatch.setattr(statement_locks, "most_keys", lambda engine: MOST_KEYS)
+    monkeypatch.setattr(exdbsql, "open_database", partial(exdbsql.open_database, db_segment_size=1 << 30))
+    with nodes(tmp_path, (1, 1), "CREATE TABLE t (id int PRIMARY KEY, n int)") as cluster:
+        for database in cluster.databases.values():
+            database.replication.prefer_level(4)
+        made = [cluster.connect(0), cluster.connect(1)]
+        for one in made:
+            one.execute("SET row_locks = wait")
+            one.execute("SET read_consistency = current")
+            one.execute("SET default_transaction_isolation = 'read committed'")
+        yield made
+
+
+def run_seed(seed, sessions):
+    rng, acquire = Random(seed), StatementLocks._acquire
+    (con, rival), rows = rng.sample(sessions, 2), dict.fromkeys(range(1, rng.randrange(5, 2 * MOST_KEYS)), 0)
+
+    def change():
+        key = rng.choice([*rows])
+        new, free = rng.choice((key, key, key + 100, None)), "(SELECT id FROM t WHERE id = ? FOR UPDATE SKIP LOCKED)"
+        sql = f"UPDATE t SET id = {new}, n = n + 1" if new else "DELETE FROM t"
+        if rival.execute(f"{sql} WHERE id = {free}", (key,)).rowcount:
+            rows[new] = rows.pop(key) + 1
+            rows.pop(None, None)
+
+    def acquire_after_change(owner, locks, requests):
+        if owner is con.session.coordination:
+            assert all(len(one.keys) <= PER_REQUEST for one in requests), "a request is too long"
+            other_thread.submit(change).result()
+        return acquire(owner, locks, requests)
+
+    con.execute("DELETE FROM t")
+    con.execute("INSERT INTO t SELECT generate_series(1, ?), 0", (len(rows),))
+    con.execute("BEGIN")
+    with ThreadPoolExecutor(1) as other_thread, pytest.MonkeyPatch.context() as patch:
+        patch.setattr(StatementLocks, "_acquire", acquire_after_change)
+        con.execute("UPDATE t SET n = n + 1000")
+    assert dict(con.execute("TABLE t")) == {key: n + 1000 for key, n in rows.items()}, "a change is lost"
+    assert not rival.execute("SELECT id FROM t FOR UPDATE SKIP LOCKED").fetchall(), "a row is not locked"
+    held = [key for space in con.session.coordination._held.values() for keys in space.values() for key in keys]
+    assert len(held) <= MOST_KEYS + 2, "too many locks"
+    con.execute("COMMIT")
+
+
+@pytest.mark.parametrize("seeds", [range(8), pytest.param(range(8, 80), marks=pytest.mark.soak)], ids=["few", "many"])
+def test_seeds(seeds, sessions):
+    for seed in seeds:
+        run_seed(seed, sessions)
+
+
+def forgetting_changes(txn, store, keys, *rest, lock_rows=row_locks.lock_rows):
+    changed = lock_rows(txn, store, keys, *rest)
+    return {key: changed[key] for key in keys[-PER_REQUEST:] if key in changed}
+
+
+@pytest.mark.parametrize(
+    ("owner", "rule", "broken", "symptom"),
+    [
+        (row_locks, "_KEYS_PER_REQUEST", 1000, "too long"),
+        (row_locks, "lock_rows", forgetting_changes, "is lost"),
+        (StatementLocks, "_escalate", lambda *_: False, "too many"),
+        (StatementLocks, "_escalate", lambda *_: True, "changed|not locked"),
+    ],
+)
+def test_a_broken_rule_is_found(sessions, monkeypatch, owner, rule, broken, symptom):
+    monkeypatch.setattr(owner, rule, broken)
+    with pytest.raises((AssertionError, exdbsql.Error), match=symptom):
+        test_seeds(range(40), sessions)
