@@ -49,7 +49,7 @@ class StatementCompiler(StatementState):
         if not (self.is_observed or bound.has_triggers):
             return ["statement = Statement(txn)", *lines]
         reached = [one for change in bound.changes if change.row.firing for one in change.row.firing.reached]
-        relations = {one.table.name: compile_triggers(one, self.module.database) for one in reached}
+        relations = {one.table.id: compile_triggers(one, self.module.database) for one in reached}
         names = bind("names", tuple(change.row.table.name for change in bound.changes))
         triggers = bind("reached", relations) if bound.has_triggers else None
         return [f"with Statement(txn, {triggers}, {names}) as statement:", *indented(lines)]

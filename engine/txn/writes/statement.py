@@ -78,7 +78,7 @@ class Statement:
     moved: RowsByKey | None = None
 
     def __init__(
-        self, txn: Transaction, relations: Mapping[str, RelationTriggers] | None = None, names: tuple[str, ...] = ()
+        self, txn: Transaction, relations: Mapping[int, RelationTriggers] | None = None, names: tuple[str, ...] = ()
     ) -> None:
         self.txn = txn
         self.fires_triggers = relations is not None
@@ -104,16 +104,16 @@ class Statement:
 
     def has_triggers(self, store: StoredTable) -> bool:
         """Whether a referential action on a table may fire triggers."""
-        return store.name in self._relations
+        return store.definition.id in self._relations
 
     def triggers_of(self, store: StoredTable, event: Event, columns: tuple[str, ...]) -> EventTriggers:
         """The triggers that a referential action fires."""
-        relation = self._relations.get(store.name)
+        relation = self._relations.get(store.definition.id)
         return NO_TRIGGERS[event] if relation is None else self.select(Target(relation, (), columns), event)
 
     def triggers_of_leaf(self, store: StoredTable, event: Event, columns: tuple[str, ...]) -> EventTriggers:
         """The row triggers that a change of a partitioned table fires in a leaf."""
-        if store.name not in self._relations:
+        if store.definition.id not in self._relations:
             return NO_TRIGGERS[event]
         triggers = self.triggers_of(store, event, columns).through_ancestor
         if triggers.key not in self._transitions:
