@@ -2,9 +2,10 @@
 
 import os
 import shutil
+import signal
 import subprocess
 import sys
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from benchmarks.postgres_server import PostgresServer
@@ -36,7 +37,11 @@ def postgresql(settings):
 def journey(script, folder, urls, pids):
     environment = {"PATH": os.environ["PATH"], "LANG": "C.UTF-8", "URLS": " ".join(urls)}
     environment.update(NODE_PIDS=" ".join(map(str, pids)), EXDBSQL_PYTHON=sys.executable, PROJECT=str(Path.cwd()))
-    return subprocess.call(["bash", script, "run", folder], env=environment)
+    with subprocess.Popen(["bash", script, "run", folder], env=environment, process_group=0) as process:
+        status = process.wait()
+    with suppress(ProcessLookupError):  # A scheduler that is left behind would go on writing.
+        os.killpg(process.pid, signal.SIGKILL)
+    return status
 
 
 def upgrade_after_journey(script, folder):
