@@ -6,6 +6,7 @@ from exdbsql import NotSupportedError, ProgrammingError
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.lexer.stored_names import overload_id
 from exdbsql.schema.model.delta import apply_delta, delta_between
 
 
@@ -27,11 +28,22 @@ def test_a_harmless_change_keeps_the_entry():
 
 
 @pytest.mark.parametrize(("old", "new"), [("anyelement", "int"), ("int", "int, int DEFAULT 0")])
-def test_an_overload_that_no_cast_avoids_is_refused(old, new):
+def test_a_call_names_its_overload_if_no_cast_avoids_the_new_one(old, new):
     function = "CREATE FUNCTION f({}) RETURNS int LANGUAGE sql AS 'SELECT 1'"
     made = after(Dictionary(), f"{function.format(old)}; CREATE VIEW v AS SELECT f(1)")
+    (called,) = made.routines["f"]
+    made = after(made, function.format(new))
+    assert made.views["v"].query.startswith(f"SELECT {overload_id(called.signature)}.f(")
+    assert after(made, f"DROP FUNCTION f({new.removesuffix(' DEFAULT 0')})").routines["f"] == (called,)
+    with pytest.raises(ProgrammingError, match="other objects depend on it"):
+        after(made, f"DROP FUNCTION f({old})")
+
+
+def test_an_operator_that_no_cast_avoids_is_refused():
+    operator = "CREATE FUNCTION f({0}) RETURNS int LANGUAGE sql AS 'SELECT 1'; CREATE OPERATOR ## (rightarg = {0}, function = f)"
+    made = after(Dictionary(), f'{operator.format("anyelement")}; CREATE VIEW v AS SELECT OPERATOR("##") 1')
     with pytest.raises(NotSupportedError, match="while view v depends"):
-        after(made, function.format(new))
+        after(made, operator.format("int"))
 
 
 @pytest.mark.parametrize("order", [1, -1])
