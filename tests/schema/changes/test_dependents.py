@@ -1,10 +1,11 @@
 """What no session can set up or PostgreSQL cannot show. The transcript bound_definitions has the other cases."""
 
+from contextlib import closing
+
 import pytest
 
-from exdbsql import NotSupportedError, ProgrammingError
+from exdbsql import Dictionary, NotSupportedError, ProgrammingError, connect
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.lexer.stored_names import overload_id
 from exdbsql.schema.model.delta import apply_delta, delta_between
@@ -40,10 +41,13 @@ def test_a_call_names_its_overload_if_no_cast_avoids_the_new_one(old, new):
 
 
 def test_an_operator_that_no_cast_avoids_is_refused():
-    operator = "CREATE FUNCTION f({0}) RETURNS int LANGUAGE sql AS 'SELECT 1'; CREATE OPERATOR ## (rightarg = {0}, function = f)"
-    made = after(Dictionary(), f'{operator.format("anyelement")}; CREATE VIEW v AS SELECT OPERATOR("##") 1')
-    with pytest.raises(NotSupportedError, match="while view v depends"):
-        after(made, operator.format("int"))
+    with closing(connect()) as con:
+        for kind in ("anyelement", "int"):
+            con.execute(f"CREATE FUNCTION f({kind}) RETURNS int LANGUAGE sql AS 'SELECT 1'")
+        con.execute("CREATE OPERATOR ## (rightarg = anyelement, function = f)")
+        con.execute("CREATE VIEW v AS SELECT ## 1")
+        with pytest.raises(NotSupportedError, match="while view v depends"):
+            con.execute("CREATE OPERATOR ## (rightarg = int, function = f)")
 
 
 @pytest.mark.parametrize("order", [1, -1])
