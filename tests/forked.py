@@ -68,6 +68,14 @@ class Interpreter:
 
 
 _lock = threading.Lock()
+
+
+def _network() -> str:
+    return os.readlink("/proc/thread-self/ns/net") if sys.platform == "linux" else ""
+
+
+_NETWORK = _network()
+"""The network namespace of the interpreters. A thread in another one must start its programs itself."""
 _interpreters: dict[str | int, Interpreter] = {}
 _turns = itertools.cycle(range(INTERPRETERS))
 
@@ -92,7 +100,7 @@ class Popen(subprocess.Popen):  # type: ignore[type-arg]  # text or bytes, as it
     def _execute_child(self, *arguments: Any) -> None:
         whole = super()._execute_child  # type: ignore[misc]  # private, so mypy does not know it
         given = inspect.signature(whole).bind(*arguments).arguments
-        request = _request_for(given) if sys.platform == "linux" else None
+        request = _request_for(given) if sys.platform == "linux" and _network() == _NETWORK else None
         if request is None:
             whole(*arguments)
             return
