@@ -125,7 +125,7 @@ if __name__ == "__main__":
     atexit.register(skip_teardown)
     gc.disable()
     if prelude := sys.argv[2]:
-        exec(prelude, {})  # noqa: S102
+        exec(prelude, {})  # noqa: S102 - the tests own this line, which selects a release
         for name in (*IMPORTED, "exdbsql.server"):
             # Modules have moved, and an editable installation would supply a missing one from the working tree.
             if Path(sys.path[0], f"{name.replace('.', '/')}.py").exists():
