@@ -18,7 +18,7 @@ from exdbsql.schema.files.local_paths import local_path
 from exdbsql.shell.cli import main
 from exdbsql.shell.commands import files
 
-URL = "s3://bucket/db"
+URL = "sftp://bucket/db"
 REFUSED = "expected a local path, not a URL"
 PATH_WORD = re.compile("file|dir|folder|path|schema$|cert$", re.IGNORECASE)
 
@@ -32,14 +32,17 @@ def in_empty_folder(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    "name", [URL, Path(URL), "S3://b", " gs://b", "file:///b", "file:b?mode=ro", "git+ssh://b", "zip::s3://b", "s3:\\b"]
+    "name",
+    [URL, Path(URL), "S3://b", " gs://b", "file:///b", "file:b?mode=ro", "git+ssh://b", "zip::sftp://b", "sftp:\\b"],
 )
 def test_a_url_is_refused(name):
     with pytest.raises(exdbsql.InvalidParameterError, match=f"option: {REFUSED}"):
         local_path("option", name)
 
 
-@pytest.mark.parametrize("name", ["./s3:/b", "/s3:/b", "a/s3:/b", "C:/b", "C:\\b", "at-10:30/b", "a//b", "files:1"])
+@pytest.mark.parametrize(
+    "name", ["./sftp:/b", "/sftp:/b", "a/sftp:/b", "C:/b", "C:\\b", "at-10:30/b", "a//b", "files:1"]
+)
 def test_a_path_passes_twice(name):
     assert local_path("option", local_path("option", name)).absolute() == Path(name).absolute()
 
@@ -61,10 +64,10 @@ def test_configuration_keys(key, monkeypatch):
         nodeId = 0
         nodes = [{addr = "127.0.0.1:1"}]
         nwparams.ssl_params = {cert_file_pem = "c"}""")
-    monkeypatch.setenv(_variable(*key), "./s3:/bucket")
+    monkeypatch.setenv(_variable(*key), "./sftp:/bucket")
     load_config("node.toml")
     monkeypatch.setenv(_variable(*key), URL)
-    with pytest.raises(exdbsql.InterfaceError, match=rf"{key[-1]}: {REFUSED}.* \./s3:/") as raised:
+    with pytest.raises(exdbsql.InterfaceError, match=rf"{key[-1]}: {REFUSED}.* \./sftp:/") as raised:
         load_config("node.toml")
     assert _variable(*key) in raised.value.hint
 
@@ -94,8 +97,8 @@ def test_command_line(line, url):
     result = CliRunner().invoke(main, line.replace("import {}", "import {} ./db").format(url).split())
     assert result.exit_code != 0
     assert "URL" in result.output
-    assert "./s3:/" in result.output
-    assert not Path("s3:").exists()
+    assert "./sftp:/" in result.output
+    assert not Path("sftp:").exists()
 
 
 @pytest.mark.parametrize("quote", ["", "'"])

@@ -5,15 +5,20 @@ import os
 import secrets
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
+from importlib import import_module
 from pathlib import Path
-from typing import Final
+from typing import Any, BinaryIO, Final
 
 from exdbsql.backup.information import PathName
 from exdbsql.engine.log.wal import io_error
-from exdbsql.schema.errors import InvalidParameterError
+from exdbsql.schema.errors import InvalidParameterError, NotSupportedError
 from exdbsql.schema.files.disk_sync import sync_data, sync_file, sync_folder
 from exdbsql.schema.files.local_paths import local_path, refuse_url
 
+Write = Callable[[bytes], object]
+
+BLOCK_BYTES: Final = 1 << 20
 UNFINISHED: Final = ".partial"
 SYNC_BYTES: Final = 4 << 20
 """Data is synced in steps of this size, because one large sync would delay the log's syncs on the same disk."""
@@ -27,6 +32,19 @@ def as_path(name: PathName, option: str = "path") -> Path:
     return local_path(option, os.path.expanduser(name))
 
 
+def extra(module: str, name: str) -> Any:
+    """Import the library of an optional feature."""
+    try:
+        return import_module(module)
+    except ImportError:
+        raise NotSupportedError(f"{module} is not installed", hint=f'Run: pip install "exdbsql[{name}]"') from None
+
+
+def blocks(file: BinaryIO) -> Iterator[bytes]:
+    """The rest of a file."""
+    return iter(partial(file.read, BLOCK_BYTES), b"")
+
+
 @contextmanager
 def file_errors(path: Path) -> Iterator[None]:
     """Convert an OSError to SQLSTATE 53100 or 58030."""
@@ -37,8 +55,8 @@ def file_errors(path: Path) -> Iterator[None]:
 
 
 @contextmanager
-def atomic_file(path: Path) -> Iterator[Callable[[bytes], None]]:
-    """Yield a function that appends to a temporary file. The file replaces `path` if the block succeeds."""
+def atomic_file(path: Path, *, replace: bool = True) -> Iterator[Callable[[bytes], None]]:
+    """Yield a function that appends to a temporary file. The file becomes `path` if the block succeeds."""
     final = Path(os.path.realpath(path))
     temporary = final.with_name(f"{final.name}.{secrets.token_hex(4)}{UNFINISHED}")
     unsynced = 0
@@ -60,9 +78,22 @@ def atomic_file(path: Path) -> Iterator[Callable[[bytes], None]]:
             with open(temporary, "xb", buffering=0, opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
                 yield write
                 sync_file(file.fileno())
-            temporary.replace(final)
+            if replace or not _linked(temporary, final):
+                temporary.replace(final)
             sync_folder(final.parent)
     except BaseException:
         with suppress(OSError):
             temporary.unlink()
         raise
+
+
+def _linked(temporary: Path, final: Path) -> bool:
+    """Rename a file unless the name exists. Return False on a file system without hard links."""
+    try:
+        os.link(temporary, final)
+    except OSError:
+        if final.exists():
+            raise FileExistsError(errno.EEXIST, "File exists") from None
+        return False
+    temporary.unlink()
+    return True

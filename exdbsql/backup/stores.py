@@ -1,0 +1,252 @@
+"""Named objects in a folder or in an object store. An object appears complete or not at all.
+
+Names are relative and separated by slashes. Failures are OperationalError: 58P01 for a missing object, 58P02 for an
+existing one, XX001 for damaged encryption, and otherwise those of file access. Threads may share a store.
+"""
+
+import os
+import re
+from abc import ABC, abstractmethod
+from collections.abc import Iterable, Iterator
+from contextlib import AbstractContextManager, contextmanager, suppress
+from datetime import timedelta
+from itertools import chain
+from pathlib import Path
+from tempfile import TemporaryFile, gettempdir
+from typing import BinaryIO, Final, NamedTuple, cast
+from urllib.parse import parse_qsl
+
+from exdbsql.backup.encryption import AGE_MAGIC, Keys
+from exdbsql.backup.files import BLOCK_BYTES, UNFINISHED, Write, as_path, atomic_file, blocks, extra, file_errors
+from exdbsql.backup.information import PathName
+from exdbsql.schema.errors import InvalidParameterError, OperationalError
+from exdbsql.schema.files.disk_sync import make_folder, sync_folder
+from exdbsql.schema.sqlstate import DUPLICATE_FILE, IO_ERROR, UNDEFINED_FILE
+
+PART_BYTES: Final = 8 << 20
+"""A larger object is uploaded in parts of this size."""
+_URL: Final = re.compile(r"((?:s3|gs|az)://[\w.-]+)((?:/[^/?#\0-\x1f]+)*)/?(?:\?(.*))?", re.ASCII)
+_OPTIONS: Final = {
+    "endpoint": r"https?://([\w.-]+|\[[\da-fA-F:]+\])(:\d{1,5})?(/[\w./-]*)?",
+    "region": r"[\w-]+",
+    "timeout": r"[1-9]\d{0,4}",
+}
+
+
+class Entry(NamedTuple):
+    """An object and its stored size in bytes."""
+
+    name: str
+    size: int
+
+
+class Store(ABC):
+    """A place for objects. `location` names it in messages, and contains no secret."""
+
+    def __init__(self, location: str, keys: Keys) -> None:
+        self.location, self.keys = location, keys
+
+    def describe(self, name: str) -> str:
+        """The path or URL of an object."""
+        return f"{self.location}/{name}"
+
+    def put(self, name: str, chunks: Iterable[bytes], *, create: bool = False, head: bytes = b"") -> None:
+        """Store an object durably. An exception from `chunks` passes through, and nothing is stored.
+
+        `create` refuses to replace an object. In an object store, that excludes a concurrent writer only for objects
+        below `PART_BYTES`, and only if the server has conditional writes. A put that failed may still have happened.
+        `head` precedes the chunks, and is never encrypted.
+        """
+        with self._writing(name, create) as write:
+            write(head)
+            self.keys.encrypt(chunks, write)
+
+    def open(self, name: str) -> AbstractContextManager[BinaryIO]:
+        """The decrypted object as a seekable file."""
+        return spooled(self.describe(name), self.stream(name), self.keys)
+
+    def list(self, folder: str = "", after: str = "") -> Iterator[Entry]:
+        """The objects at any depth in `folder` whose full names sort after `after`, in order.
+
+        It reads one whole folder at a time, because some servers do not sort, and then skip objects after an offset.
+        """
+        for entry in sorted(self._children(folder and folder.rstrip("/") + "/")):
+            if not entry.name.endswith("/"):
+                yield from [entry] if entry.name > after else []
+            elif entry.name > after or after.startswith(entry.name):
+                yield from self.list(entry.name, after)
+
+    @abstractmethod
+    def stream(self, name: str) -> Iterator[bytes]:
+        """The bytes of an object as they are stored."""
+
+    @abstractmethod
+    def _children(self, folder: str) -> Iterator[Entry]:
+        """The contents of a folder, in any order. The names of folders end with a slash."""
+
+    @abstractmethod
+    def delete(self, name: str) -> None:
+        """Remove an object if it exists."""
+
+    @abstractmethod
+    def _writing(self, name: str, create: bool) -> AbstractContextManager[Write]: ...
+
+    def _missing(self, name: str) -> OperationalError:
+        return OperationalError(f"{self.describe(name)} does not exist", sqlstate=UNDEFINED_FILE)
+
+    def _exists(self, name: str) -> OperationalError:
+        return OperationalError(f"{self.describe(name)} already exists", sqlstate=DUPLICATE_FILE)
+
+
+def is_url(location: object) -> bool:
+    """Whether a location is meant for an object store."""
+    return isinstance(location, str) and location.startswith(("s3:/", "gs:/", "az:/"))
+
+
+def open_store(location: PathName, keys: Keys | None = None, option: str = "path") -> Store:
+    """The store at a path or URL. This checks the location, and neither contacts nor creates it."""
+    if is_url(location):
+        return _Bucket(str(location), keys or Keys(), option)
+    return _Folder(str(as_path(location, option).absolute()), keys or Keys())
+
+
+@contextmanager
+def spooled(name: str, chunks: Iterator[bytes], keys: Keys) -> Iterator[BinaryIO]:
+    """Copy the chunks to an unnamed temporary file, and decrypt them if they are encrypted."""
+    first = next(chunks, b"")
+    with file_errors(Path(gettempdir())), TemporaryFile() as file:
+        if first.startswith(AGE_MAGIC):
+            keys.decrypt(name, chain([first], chunks), file.write)
+        else:
+            file.writelines(chain([first], chunks))
+        file.seek(0)
+        yield cast(BinaryIO, file)
+
+
+class _Folder(Store):
+    def stream(self, name: str) -> Iterator[bytes]:
+        with file_errors(path := Path(self.location, name)):
+            try:
+                with path.open("rb") as file:
+                    yield from blocks(file)
+            except FileNotFoundError:
+                raise self._missing(name) from None
+
+    def _children(self, folder: str) -> Iterator[Entry]:
+        with file_errors(path := Path(self.location, folder)), suppress(FileNotFoundError), os.scandir(path) as entries:
+            for entry in entries:
+                if not entry.name.endswith((UNFINISHED, "lost+found")):
+                    with suppress(FileNotFoundError):
+                        yield Entry(folder + entry.name + "/" * entry.is_dir(), entry.stat().st_size)
+
+    def delete(self, name: str) -> None:
+        with file_errors(path := Path(self.location, name)), suppress(FileNotFoundError):
+            path.unlink()
+            sync_folder(path.parent)
+            with suppress(OSError):  # not empty
+                for parent in path.parents[: name.count("/")]:
+                    parent.rmdir()
+
+    @contextmanager
+    def _writing(self, name: str, create: bool) -> Iterator[Write]:
+        with file_errors(path := Path(self.location, name)):
+            if not path.parent.is_dir():
+                make_folder(path.parent)
+        try:
+            with atomic_file(path, replace=not create) as write:
+                yield write
+        except OperationalError as error:
+            if isinstance(error.__cause__, FileExistsError):
+                raise self._exists(name) from None
+            raise
+
+
+class _Bucket(Store):
+    def __init__(self, url: str, keys: Keys, option: str) -> None:
+        found = _URL.fullmatch(url)
+        options = dict(parse_qsl(found[3] or "", keep_blank_values=True)) if found else {}
+        if not found or not all(re.fullmatch(_OPTIONS.get(key, "(?!)"), options[key], re.ASCII) for key in options):
+            raise InvalidParameterError(
+                f"{option}: expected {url[:2]}://BUCKET/PATH, optionally with ?endpoint=URL&region=NAME&timeout=SECONDS",
+                hint="Credentials come from the environment, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.",
+            )
+        super().__init__(found[1] + found[2], keys)
+        self._library = extra("obstore", "object-store")
+        timeout = timedelta(seconds=int(options.pop("timeout", 30)))
+        # `timeout` would limit a whole download. `read_timeout` limits silence.
+        client: dict[str, object] = {"timeout": timedelta(days=7), "read_timeout": timeout, "connect_timeout": timeout}
+        if options.get("endpoint", "").startswith("http:"):
+            client["allow_http"] = True
+        with self._errors(""):
+            retries = {"max_retries": 4, "retry_timeout": timeout}
+            self._client = self._library.store.from_url(
+                self.location, config=options, client_options=client, retry_config=retries
+            )
+
+    def stream(self, name: str) -> Iterator[bytes]:
+        with self._errors(name):
+            yield from map(bytes, self._client.get(name).stream(BLOCK_BYTES))
+
+    def _children(self, folder: str) -> Iterator[Entry]:
+        with self._errors(folder):
+            found = self._client.list_with_delimiter(folder or None)
+        yield from (
+            Entry(one["path"], one["size"]) for one in found["objects"] if f"{one['path']}/".lstrip("/") != folder
+        )
+        yield from (Entry(f"{name}/", 0) for name in found["common_prefixes"])
+
+    def delete(self, name: str) -> None:
+        with self._errors(name), suppress(FileNotFoundError):
+            self._client.delete(name)
+
+    @contextmanager
+    def _writing(self, name: str, create: bool) -> Iterator[Write]:
+        pending, upload = bytearray(), None
+
+        def write(data: bytes) -> None:
+            nonlocal upload
+            pending.extend(data)
+            if len(pending) >= PART_BYTES:
+                with self._errors(name):
+                    upload = upload or self._library.open_writer(
+                        self._client, name, buffer_size=PART_BYTES, max_concurrency=2
+                    )
+                    upload.write(bytes(pending))
+                pending.clear()
+
+        if create:
+            with self._errors(name), suppress(FileNotFoundError):
+                self._client.head(name)
+                raise self._exists(name)
+        yield write
+        with self._errors(name):
+            if upload is None:
+                self._client.put(name, bytes(pending), mode="create" if create else "overwrite", use_multipart=False)
+            else:
+                upload.write(bytes(pending))
+                upload.close()
+
+    @contextmanager
+    def _errors(self, name: str) -> Iterator[None]:
+        try:
+            yield
+        except self._library.exceptions.AlreadyExistsError:
+            raise self._exists(name) from None
+        except (self._library.exceptions.BaseError, OSError, ValueError) as problem:
+            if isinstance(problem, FileNotFoundError) and "NoSuchBucket" not in str(problem):
+                raise self._missing(name) from None
+            raise OperationalError(f"{self.describe(name)}: {_reason(str(problem))}", sqlstate=IO_ERROR) from None
+        except BaseException as problem:
+            if type(problem).__name__ != "PanicException":  # No module exports this class of Rust extensions.
+                raise
+            raise OperationalError(f"{self.location}: invalid endpoint or credentials", sqlstate=IO_ERROR) from None
+
+
+def _reason(text: str) -> str:
+    """Summarize an error of obstore. A server's answer and the query of a URL can repeat credentials."""
+    if status := re.search(r"status code: (\d+[\w ]*)", text):
+        code = re.search(r"<Code>(\w+)</Code>", text)
+        return f"the store answered {status[1]}" + (f" ({code[1]})" if code else "")
+    summary = re.sub(r"\?\S+|(?<=//)\S+@", "", text.partition("\n")[0])
+    cause = re.search(r'message: "([\w ]+)"|(TimedOut|InvalidCertificate|dns error)', text)
+    return summary + (f" ({cause[1] or cause[2]})" if cause else "")
