@@ -15,7 +15,7 @@ PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --
 export PYTHONDONTWRITEBYTECODE :=
 export PYTHONPYCACHEPREFIX := $(abspath $(VENV))/pycache
 
-.PHONY: demo check test lint types layers unit test-slow test-disk test-matrix test-threads install-clients test-clients test-postgresql-18 test-applications test-integrations conformance compiled test-compiled soak bench bench-compare bench-cluster clean help
+.PHONY: demo check test lint types layers unit test-slow test-disk test-matrix test-threads install-clients test-clients test-postgresql-18 test-object-store test-applications test-integrations conformance compiled test-compiled soak bench bench-compare bench-cluster clean help
 
 help:
 	@echo "make demo           start three nodes and show SQL, replication, SCATTER and GATHER"
@@ -26,6 +26,7 @@ help:
 	@echo "make test-matrix    compare all operators and type pairs with the PostgreSQL in EXDBSQL_POSTGRESQL"
 	@echo "make test-threads   run the threading and cancellation tests; PYTHON and VENV select the interpreter"
 	@echo "make test-clients   run PostgreSQL's clients against three nodes; needs psql, pgbench, npm, Java and JDBC"
+	@echo "make test-object-store  test backups and archives on an S3 server; needs root, rclone and PostgreSQL"
 	@echo "make test-applications  install third-party applications and run them on three nodes; APPLICATIONS selects some"
 	@echo "make test-integrations  test Dask, Arrow, pandas, polars and the status page; needs Chromium and promtool"
 	@echo "make conformance    run Django's, SQLAlchemy's, psycopg2's and PostgreSQL's own test suites (docs/conformance.md)"
@@ -111,6 +112,10 @@ test-clients: install-clients
 
 test-postgresql-18: $(INSTALLED)
 	$(BIN)/python -m pytest -q tests/clients/test_postgresql_18.py
+
+# The namespace has only loopback, so the store's client cannot ask a metadata address.
+test-object-store: $(INSTALLED)
+	unshare --net sh -c 'ip link set lo up && $(BIN)/python -m pytest -q tests/object_store'
 
 test-applications: $(INSTALLED)
 	$(BIN)/python -m tests.applications $(APPLICATIONS)

@@ -13,9 +13,10 @@ from typing import Any, Final, Literal, cast, get_args, overload
 
 import platformdirs
 
+from exdbsql.backup.encryption import Keys
 from exdbsql.backup.files import as_path
 from exdbsql.backup.in_memory import StagedBackup, open_staged
-from exdbsql.backup.information import BackupInfo, PathName, Progress
+from exdbsql.backup.information import BackupInfo, PathName, Place, Progress
 from exdbsql.backup.restore import Destination, restore_backup, warn_of_unused_data
 from exdbsql.cluster.host.duplicate_id import refuse_duplicate_id
 from exdbsql.cluster.host.incarnations import usable
@@ -430,7 +431,7 @@ def join_cluster(
 
 
 def restore(
-    path: PathName,
+    path: Place,
     state_dir: PathName,
     dictionary: Dictionary | None = None,
     clusterParams: ClusterParams | None = None,
@@ -439,17 +440,19 @@ def restore(
     token: str = "",
     node: int | None = None,
     progress: Progress | None = None,
+    identity: PathName | None = None,
 ) -> BackupInfo:
     """Create a standalone database, or one node of a new cluster, from a backup.
 
     Args:
-        path: the backup.
+        path: the path, URL or open file of the backup.
         state_dir, dictionary, clusterParams, is_disk: the values that `open_database` will get. With only `state_dir`,
             the result is a directory for `connect`.
         token: for a cluster, a text that is the same on all nodes and differs from that of every earlier restore.
         node: for a standalone database, the node whose LOCAL and DISTRIBUTED rows it gets. The default is the node that
             wrote the backup.
         progress: receives the number of rows written and the total.
+        identity: the file with the age secret key of an encrypted backup.
 
     Raises:
         OperationalError: the backup is damaged (XX001), the directory has data (55000), or a disk operation failed.
@@ -462,7 +465,7 @@ def restore(
         raise InvalidParameterError(f"dictionary: expected a Dictionary, got {type(dictionary).__name__}")
     params = None if clusterParams is None else usable(clusterParams)
     destination = Destination(as_path(state_dir, "state_dir"), dictionary, params, is_disk)
-    return restore_backup(as_path(path), [destination], token, node, progress)
+    return restore_backup(path, [destination], token, node, progress, Keys(identity=identity))
 
 
 def discover(

@@ -5,6 +5,7 @@ import dataclasses
 import gc
 import os
 import signal
+import socket
 import sys
 import tempfile
 import tracemalloc
@@ -32,7 +33,11 @@ import hang_watchdog
 import loopback
 
 # These tests need other programs, and run only if the command line names them.
-collect_ignore = ["clients", "integrations"]
+collect_ignore = ["clients", "integrations", "object_store"]
+
+# Without keys, the client of an object store asks a metadata address. It loads only where no packet can leave.
+if [name for _, name in socket.if_nameindex()] != ["lo"]:
+    sys.modules["obstore"] = None
 
 SYSTEM_TESTS = (
     "tests/cluster/host/",

@@ -136,6 +136,8 @@ CALLS = {
     ("serve_http", "ssl_key_file"): lambda url: serve(ssl_cert_file="c", ssl_key_file=url),
     ("target_of", "database"): lambda url: target_of(database=url),
     ("verify", "path"): exdbsql.verify,
+    ("verify", "identity"): lambda url: exdbsql.verify("backup", identity=url),
+    ("restore", "identity"): lambda url: exdbsql.restore("backup", "data", identity=url),
 }
 
 

@@ -21,9 +21,7 @@ class Keys:
 
     def __init__(self, recipients: str | Sequence[str] = (), identity: PathName | None = None) -> None:
         texts = recipients if isinstance(recipients, list | tuple) else [recipients]
-        self._recipients = [
-            _key("Recipient", text, "recipient: expected an age public key (age1...)") for text in texts
-        ]
+        self.recipients = [_key("Recipient", text, "recipient: expected an age public key (age1...)") for text in texts]
         self._identities = []
         if identity is not None:
             if "AGE-SECRET-KEY-1" in str(identity):
@@ -36,8 +34,8 @@ class Keys:
 
     def encrypt(self, chunks: Iterable[bytes], write: Write) -> None:
         """Write the chunks, encrypted if there are recipients."""
-        if self._recipients:
-            _Filter(chunks, write).run(_age().encrypt_io, self._recipients)
+        if self.recipients:
+            _Filter(chunks, write).run(_age().encrypt_io, self.recipients)
         else:
             for chunk in chunks:
                 write(chunk)

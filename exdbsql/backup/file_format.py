@@ -13,7 +13,10 @@ from typing import BinaryIO, Final
 
 import msgpack
 
-from exdbsql.backup.information import BackupInfo, Progress
+from exdbsql.backup.encryption import Keys
+from exdbsql.backup.files import BLOCK_BYTES
+from exdbsql.backup.information import BackupInfo, Place, Progress
+from exdbsql.backup.places import name_of, opened
 from exdbsql.engine.log.wal import io_error
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import NotSupportedError, OperationalError
@@ -33,7 +36,6 @@ _END: Final = -3
 _HEADER: Final = Struct(">16sI")
 _FRAME: Final = Struct(">iQ")
 _COMPRESSION: Final = 1
-_BLOCK_BYTES: Final = 1 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +98,7 @@ class BackupFile:
         digest: the SHA-256 at its end, which identifies it.
     """
 
-    def __init__(self, path: Path, file: BinaryIO, progress: Progress | None) -> None:
+    def __init__(self, path: Path | str, file: BinaryIO, progress: Progress | None) -> None:
         self.path = path
         self._file = file
         self._size = os.fstat(file.fileno()).st_size
@@ -133,15 +135,15 @@ class BackupFile:
         return self._blocks(self._size)
 
     def _blocks(self, end: int) -> Iterator[bytes]:
-        for start in range(0, end, _BLOCK_BYTES):
-            yield self._read(start, min(_BLOCK_BYTES, end - start))
+        for start in range(0, end, BLOCK_BYTES):
+            yield self._read(start, min(BLOCK_BYTES, end - start))
 
     def _read(self, start: int, size: int) -> bytes:
         try:
             self._file.seek(start)
             return self._file.read(size)
         except OSError as problem:
-            raise io_error(self.path, problem) from problem
+            raise io_error(Path(self.path), problem) from problem
 
     def _check_header(self) -> None:
         header = self._read(0, _HEADER.size)
@@ -183,16 +185,12 @@ class BackupFile:
 
 
 @contextmanager
-def open_backup(path: Path, progress: Progress | None = None) -> Iterator[BackupFile]:
+def open_backup(place: Place, progress: Progress | None = None, keys: Keys | None = None) -> Iterator[BackupFile]:
     """Open a backup and check its checksum.
 
     Raises:
         OperationalError: the file is damaged (XX001) or cannot be read (58030).
         NotSupportedError: it has another format version.
     """
-    try:
-        file = path.open("rb")
-    except OSError as problem:
-        raise io_error(path, problem) from problem
-    with file:
-        yield BackupFile(path, file, progress)
+    with opened(place, keys or Keys()) as file:
+        yield BackupFile(name_of(place), file, progress)

@@ -45,6 +45,13 @@ def blocks(file: BinaryIO) -> Iterator[bytes]:
     return iter(partial(file.read, BLOCK_BYTES), b"")
 
 
+def write_all(file: BinaryIO, data: bytes) -> None:
+    """Write to a file that may be unbuffered."""
+    rest = memoryview(data)
+    while rest:
+        rest = rest[file.write(rest) :]
+
+
 @contextmanager
 def file_errors(path: Path) -> Iterator[None]:
     """Convert an OSError to SQLSTATE 53100 or 58030."""
@@ -63,9 +70,7 @@ def atomic_file(path: Path, *, replace: bool = True) -> Iterator[Callable[[bytes
 
     def write(data: bytes) -> None:
         nonlocal unsynced
-        rest = memoryview(data)
-        while rest:
-            rest = rest[file.write(rest) :]
+        write_all(file, data)
         unsynced += len(data)
         if unsynced >= SYNC_BYTES:
             sync_data(file.fileno())

@@ -90,7 +90,7 @@ class StagedBackup:
         """Delete the copy once the cluster has formed. Further calls do nothing."""
         if not self.is_removed:
             self.is_removed = True
-            folder = self.backup.path.parent
+            folder = Path(self.backup.path).parent
             with suppress(OSError):  # a copy that reappeared after a crash would prevent the next start
                 (folder / _SETTINGS).unlink()
                 sync_folder(folder)

@@ -4,11 +4,14 @@ import os
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
+from typing import BinaryIO
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
 
 PathName = str | os.PathLike[str]
+Place = PathName | BinaryIO
+"""A path, the URL of an object, or an open binary file such as a pipe."""
 
 Progress = Callable[[int, int], object]
 """Receives the amount of work done and the total. An exception that it raises stops the work."""

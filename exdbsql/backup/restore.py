@@ -7,10 +7,11 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from exdbsql.backup.encryption import Keys
 from exdbsql.backup.file_format import BackupFile, open_backup
 from exdbsql.backup.files import file_errors
 from exdbsql.backup.in_memory import stage, staged_folder
-from exdbsql.backup.information import BackupInfo, Progress
+from exdbsql.backup.information import BackupInfo, Place, Progress
 from exdbsql.backup.initial_state import node_checkpoint, standalone_checkpoint
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.replica.membership_file import MembershipFile
@@ -43,12 +44,17 @@ class Destination:
 
 
 def restore_backup(
-    path: Path, destinations: Sequence[Destination], token: str, node: int | None, progress: Progress | None
+    path: Place,
+    destinations: Sequence[Destination],
+    token: str,
+    node: int | None,
+    progress: Progress | None,
+    keys: Keys | None = None,
 ) -> BackupInfo:
     """Create the destinations, and remove them after an error. See :func:`exdbsql.restore`."""
     for destination in destinations:
         _check(destination, token, node)
-    with open_backup(path, progress) as backup, ExitStack() as folders:
+    with open_backup(path, progress, keys) as backup, ExitStack() as folders:
         info = backup.manifest.info
         if node is not None and node not in info.nodes:
             known = ", ".join(map(str, info.nodes))

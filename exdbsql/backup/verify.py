@@ -7,10 +7,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from exdbsql.backup.encryption import Keys
 from exdbsql.backup.file_format import REPLICATED, open_backup
-from exdbsql.backup.files import as_path, file_errors
+from exdbsql.backup.files import file_errors
 from exdbsql.backup.in_memory import BACKUP, read_settings
-from exdbsql.backup.information import BackupInfo, PathName, Progress
+from exdbsql.backup.information import BackupInfo, PathName, Place, Progress
+from exdbsql.backup.places import name_of
 from exdbsql.backup.trial_recovery import node_id_of, recover_node, recover_standalone
 from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.engine.disk.disk import Disk
@@ -33,48 +35,58 @@ class Verification:
 
     Attributes:
         backup: the description of a backup file, or None for a directory.
-        checked: the files and data directories that were read.
+        checked: the files and data directories that were read. An object or a stream is named by a string.
         warnings: findings that a crash can also cause.
         digests: the results of ``table_digest`` by table and node. The node of a replicated table is None.
     """
 
     backup: BackupInfo | None = None
-    checked: list[Path] = field(default_factory=list)
+    checked: list[Path | str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     digests: dict[tuple[str, int | None], str] = field(default_factory=dict)
 
 
 def verify(
-    path: PathName, *, digests: bool = False, replay: bool = True, progress: Progress | None = None
+    path: Place,
+    *,
+    digests: bool = False,
+    replay: bool = True,
+    progress: Progress | None = None,
+    identity: PathName | None = None,
 ) -> Verification:
     """Check a backup file, a data directory or a node's state directory, without changing it.
 
     Args:
-        path: the file or directory. The database may be running.
+        path: a directory, or the path, URL or open file of a backup. The database may be running.
         digests: also compute the table digests of a backup.
         replay: also recover a data directory into memory. Otherwise only its records are checked.
         progress: receives rows for a backup, and bytes for a directory.
+        identity: the file with the age secret key of an encrypted backup.
 
     Raises:
         OperationalError: something is damaged (XX001) or unreadable (58030), or there is no database (58P01).
     """
-    path = as_path(path)
-    with file_errors(path):
-        return _verify_folder(path, replay, progress) if path.is_dir() else _verify_backup(path, digests, progress)
+    if isinstance(name := name_of(path), Path):
+        with file_errors(name):
+            if name.is_dir():
+                return _verify_folder(name, replay, progress)
+    return _verify_backup(path, digests, progress, Keys(identity=identity))
 
 
 @contextmanager
-def _decoding(path: Path) -> Iterator[None]:
+def _decoding(path: Path | str) -> Iterator[None]:
     try:
         yield
     except (ProtocolError, LookupError, TypeError, ValueError) as problem:
         raise OperationalError(f"{path} is damaged: {problem}", sqlstate=DATA_CORRUPTED) from problem
 
 
-def _verify_backup(path: Path, with_digests: bool, progress: Progress | None) -> Verification:
-    with open_backup(path, progress) as backup, _decoding(path):
+def _verify_backup(
+    path: Place, with_digests: bool, progress: Progress | None, keys: Keys | None = None
+) -> Verification:
+    with open_backup(path, progress, keys) as backup, _decoding(backup.path):
         info, total = backup.manifest.info, 0
-        result = Verification(info, [path])
+        result = Verification(info, [backup.path])
         for node in (None, *info.nodes):
             every = (*backup.manifest.dictionary.tables.values(), *SYSTEM_TABLES.values())
             tables = {one.id: one for one in every if (one.kind is TableKind.REPLICATED) == (node is None)}

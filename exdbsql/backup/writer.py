@@ -1,14 +1,14 @@
 """The client's side of a backup: receives the file, checks it and stores it."""
 
 import hashlib
-from collections.abc import Callable
-from contextlib import suppress
-from pathlib import Path
+from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import closing, suppress
 from typing import Any
 
+from exdbsql.backup.encryption import Keys
 from exdbsql.backup.file_format import DIGEST_BYTES, MAGIC, info_from_bytes
-from exdbsql.backup.files import as_path, atomic_file, file_errors
-from exdbsql.backup.information import BackupInfo, PathName, Progress
+from exdbsql.backup.information import BackupInfo, Place, Progress
+from exdbsql.backup.places import save
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import BusyError, Error, OperationalError
 
@@ -16,11 +16,14 @@ Step = Callable[[str], Any]
 """Calls :meth:`exdbsql.backup.source.BackupSource.step`, possibly over the network."""
 
 
-def write_backup(step: Step, name: PathName, all_nodes: bool, progress: Progress | None) -> BackupInfo:
+def write_backup(
+    step: Step, place: Place, all_nodes: bool, progress: Progress | None, recipients: str | Sequence[str] = ()
+) -> BackupInfo:
     """Implement :meth:`exdbsql.Connection.backup`."""
-    path = as_path(name)
-    _refuse_other_file(path)
-    with atomic_file(path) as write:
+    info: BackupInfo
+
+    def pieces() -> Generator[bytes, None, None]:
+        nonlocal info
         is_refused = False
         try:
             try:
@@ -28,21 +31,25 @@ def write_backup(step: Step, name: PathName, all_nodes: bool, progress: Progress
             except BusyError:  # the running backup is another caller's
                 is_refused = True
                 raise
-            _receive(step, write, info, progress)
+            yield from receive(step, info, progress)
         finally:
             if not is_refused:
                 with suppress(Error):  # a lost session has released its snapshot
                     step("end")
+
+    with closing(pieces()) as chunks:
+        save(place, chunks, Keys(recipients), MAGIC)
     return info
 
 
-def _receive(step: Step, write: Callable[[bytes], None], info: BackupInfo, progress: Progress | None) -> None:
+def receive(step: Step, info: BackupInfo, progress: Progress | None) -> Iterator[bytes]:
+    """The bytes of a backup that has begun."""
     digest, tail = hashlib.sha256(), b""
     if progress is not None:
         progress(0, info.rows)
     while (reply := step("read")) is not None:
         piece, rows = reply
-        write(piece)
+        yield piece
         tail += piece
         digest.update(tail[:-DIGEST_BYTES])
         tail = tail[-DIGEST_BYTES:]
@@ -50,15 +57,3 @@ def _receive(step: Step, write: Callable[[bytes], None], info: BackupInfo, progr
             progress(rows, info.rows)
     if tail != digest.digest():
         raise OperationalError("the backup arrived incomplete or damaged", sqlstate=sqlstate.DATA_CORRUPTED)
-
-
-def _refuse_other_file(path: Path) -> None:
-    with file_errors(path):
-        if path.is_file():
-            with path.open("rb") as file:
-                if not MAGIC.startswith(file.read(len(MAGIC))):
-                    raise OperationalError(
-                        f"{path} exists and is not a backup",
-                        sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE,
-                        hint="Choose another name, or remove the file.",
-                    )

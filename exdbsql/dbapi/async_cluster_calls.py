@@ -12,7 +12,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from exdbsql.backup.information import BackupInfo, PathName, Progress, canceled
+from exdbsql.backup.information import BackupInfo, Place, Progress, canceled
 from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
 from exdbsql.common.interface import Where
@@ -115,7 +115,14 @@ class AsyncClusterCalls(ABC):
         """As :meth:`Connection.transaction_status`."""
         return await self._call(lambda: self._connection.transaction_status(transaction_id))
 
-    async def backup(self, path: PathName, *, all_nodes: bool = False, progress: Progress | None = None) -> BackupInfo:
+    async def backup(
+        self,
+        path: Place,
+        *,
+        all_nodes: bool = False,
+        progress: Progress | None = None,
+        recipients: str | Sequence[str] = (),
+    ) -> BackupInfo:
         """As :meth:`Connection.backup`. `progress` runs in another thread. Cancelling the task stops the backup."""
         abandoned = threading.Event()
 
@@ -126,7 +133,9 @@ class AsyncClusterCalls(ABC):
                 raise canceled()
 
         try:
-            return await self._call(lambda: self._connection.backup(path, all_nodes=all_nodes, progress=report))
+            return await self._call(
+                lambda: self._connection.backup(path, all_nodes=all_nodes, progress=report, recipients=recipients)
+            )
         finally:
             abandoned.set()
 

@@ -16,7 +16,7 @@ from collections.abc import Callable, Sequence
 from types import TracebackType
 from typing import Any, NoReturn, Self, TypeVar
 
-from exdbsql.backup.information import BackupInfo, PathName, Progress, canceled
+from exdbsql.backup.information import BackupInfo, Place, Progress, canceled
 from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
 from exdbsql.common.call_arguments import (
@@ -225,15 +225,23 @@ class Connection:
 
     interrupt = cancel
 
-    def backup(self, path: PathName, *, all_nodes: bool = False, progress: Progress | None = None) -> BackupInfo:
-        """Write a backup of all committed data to a file on this machine. It requires a superuser.
+    def backup(
+        self,
+        path: Place,
+        *,
+        all_nodes: bool = False,
+        progress: Progress | None = None,
+        recipients: str | Sequence[str] = (),
+    ) -> BackupInfo:
+        """Write a backup of all committed data from this machine. It requires a superuser.
 
         The backup has its own snapshot and does not affect the open transaction.
 
         Args:
-            path: the file. An earlier backup there is replaced once the new one is complete.
+            path: a path, a URL or an open file. An earlier backup there is replaced once the new one is complete.
             all_nodes: include the LOCAL and DISTRIBUTED rows of every member, not only of the connected node.
             progress: receives the number of rows written and the total.
+            recipients: the age public keys for which the backup is encrypted.
 
         Raises:
             OperationalError: the file cannot be written (53100, 58030) or is not a backup (55000), or `cancel` was
@@ -250,7 +258,7 @@ class Connection:
 
         from exdbsql.backup.writer import write_backup  # loads the engine
 
-        return write_backup(self._cluster.backup, path, all_nodes, report)
+        return write_backup(self._cluster.backup, path, all_nodes, report, recipients)
 
     def run_transaction(
         self,

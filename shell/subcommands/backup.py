@@ -10,34 +10,38 @@ from typing import TYPE_CHECKING, TypeVar
 import click
 
 from exdbsql.shell.subcommands.exits import or_exit
-from exdbsql.shell.subcommands.paths import LocalPath
+from exdbsql.shell.subcommands.paths import BackupPlace, LocalPath
 
 if TYPE_CHECKING:
-    from exdbsql.backup.information import BackupInfo, Progress
+    from exdbsql.backup.information import BackupInfo, Place, Progress
     from exdbsql.backup.restore import Destination
 
 T = TypeVar("T")
 
+identity_option = click.option("--identity", metavar="FILE", type=LocalPath(), help="Decrypt with this age key file.")
+
 
 @click.command()
 @click.argument("target")
-@click.argument("file", type=LocalPath(dir_okay=False))
+@click.argument("file", type=BackupPlace("stdout", dir_okay=False))
 @click.option("--all-nodes", is_flag=True, help="Include the LOCAL and DISTRIBUTED rows of every member.")
-def backup(target: str, file: Path, all_nodes: bool) -> None:
+@click.option("--recipient", multiple=True, metavar="KEY", help="Encrypt for this age public key; repeatable.")
+def backup(target: str, file: "Place", all_nodes: bool, recipient: tuple[str, ...]) -> None:
     """Write a backup of the running or closed database TARGET to FILE.
 
-    TARGET is as for the shell. An earlier backup in FILE is replaced once the new one is complete.
+    TARGET is as for the shell. FILE is a path, a URL such as s3://BUCKET/NAME, or - for standard output. An earlier
+    backup there is replaced once the new one is complete.
     """
     import exdbsql
+    from exdbsql.backup.places import name_of
 
-    if str(file) == "-":
-        raise click.UsageError("a backup cannot be written to standard output")
     place = or_exit(lambda: locate(target), code=2)
     with or_exit(lambda: exdbsql.connect(place), code=2) as connection:
         info = run_with_progress(
-            "backup", lambda progress: connection.backup(file, all_nodes=all_nodes, progress=progress)
+            "backup",
+            lambda progress: connection.backup(file, all_nodes=all_nodes, progress=progress, recipients=recipient),
         )
-    click.echo(f"wrote {file}: {_describe(info)}")
+    click.echo(f"wrote {name_of(file)}: {_describe(info)}", err=not isinstance(file, str | Path))
 
 
 def locate(target: str) -> str:
@@ -62,7 +66,7 @@ def locate(target: str) -> str:
 
 
 @click.command()
-@click.argument("file", type=LocalPath(dir_okay=False))
+@click.argument("file", type=BackupPlace("stdin", dir_okay=False))
 @click.argument("folder", metavar="[DIR]", required=False, type=LocalPath(file_okay=False))
 @click.option(
     "-c",
@@ -75,11 +79,21 @@ def locate(target: str) -> str:
 )
 @click.option("--token", metavar="TEXT", help="A new text, the same on all nodes that are restored separately.")
 @click.option("--node", type=int, metavar="ID", help="For a standalone database, take this node's own rows.")
-def restore(file: Path, folder: Path | None, configs: tuple[Path, ...], token: str | None, node: int | None) -> None:
+@identity_option
+def restore(
+    file: "Place",
+    folder: Path | None,
+    configs: tuple[Path, ...],
+    token: str | None,
+    node: int | None,
+    identity: Path | None,
+) -> None:
     """Create a standalone database in DIR, or the nodes of a new cluster, from the backup FILE.
 
-    The directories must be empty or new.
+    FILE is a path, a URL, or - for standard input. The directories must be empty or new.
     """
+    from exdbsql.backup.encryption import Keys
+    from exdbsql.backup.places import name_of
     from exdbsql.backup.restore import Destination, restore_backup
 
     if (folder is None) != bool(configs):
@@ -93,8 +107,10 @@ def restore(file: Path, folder: Path | None, configs: tuple[Path, ...], token: s
             f"give the configurations of all {len(members)} nodes, or restore each with the same new token, "
             f"such as --token {chosen}"
         )
-    info = run_with_progress("restore", lambda progress: restore_backup(file, destinations, chosen, node, progress))
-    click.echo(f"restored {file}: {_describe(info)}")
+    info = run_with_progress(
+        "restore", lambda progress: restore_backup(file, destinations, chosen, node, progress, Keys(identity=identity))
+    )
+    click.echo(f"restored {name_of(file)}: {_describe(info)}")
     for destination in destinations:
         click.echo(f"wrote {destination.folder}")
     for left_out in sorted(set(info.nodes) - (members or {info.node_id if node is None else node})):
@@ -123,21 +139,27 @@ def _destination(path: Path) -> "Destination":
 
 
 @click.command()
-@click.argument("path", metavar="FILE|DIR", type=LocalPath())
+@click.argument("path", metavar="FILE|DIR", type=BackupPlace("stdin"))
 @click.option("--digests", is_flag=True, help="Print the table_digest() of each table in a backup.")
 @click.option("--no-replay", is_flag=True, help="Check the records of a directory without loading its rows.")
-def verify(path: Path, digests: bool, no_replay: bool) -> None:
+@identity_option
+def verify(path: "Place", digests: bool, no_replay: bool, identity: Path | None) -> None:
     """Check a backup or a data directory for damage, without changing it.
 
-    The exit code is 1 if it is damaged or cannot be read.
+    FILE is a path, a URL, or - for standard input. The exit code is 1 if it is damaged or cannot be read.
     """
     import exdbsql
 
-    if digests and path.is_dir():
+    is_folder = isinstance(path, Path) and path.is_dir()
+    if digests and is_folder:
         raise click.UsageError("--digests needs a backup file")
-    unit = "B" if path.is_dir() else " rows"
+    unit = "B" if is_folder else " rows"
     result = run_with_progress(
-        "verify", lambda progress: exdbsql.verify(path, digests=digests, replay=not no_replay, progress=progress), unit
+        "verify",
+        lambda progress: exdbsql.verify(
+            path, digests=digests, replay=not no_replay, progress=progress, identity=identity
+        ),
+        unit,
     )
     for warning in result.warnings:
         warn(warning)

@@ -1,6 +1,7 @@
 """The type of the command line's files and folders."""
 
 import os
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -21,3 +22,20 @@ class LocalPath(click.Path):
         assert param is not None
         name = param.opts[-1] if isinstance(param, click.Option) else param.human_readable_name.strip("[]")
         return super().convert(or_exit(lambda: local_path(name, value)), param, ctx)
+
+
+class BackupPlace(LocalPath):
+    """Also gives the URL of an object store as a string, and the standard `stream` for ``-``."""
+
+    def __init__(self, stream: str, **checks: Any) -> None:
+        super().__init__(**checks)
+        self._stream = stream
+
+    def convert(self, value: str | os.PathLike[str], param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        from exdbsql.backup.stores import is_url
+
+        if value != "-":
+            return value if is_url(value) else super().convert(value, param, ctx)
+        if (stream := getattr(sys, self._stream)) is None or stream.isatty():
+            self.fail(f"{self._stream} must be a pipe or a file", param, ctx)
+        return stream.buffer

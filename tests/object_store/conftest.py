@@ -1,0 +1,55 @@
+"""An S3 server. `make test-object-store` runs these tests in a network namespace that has only loopback."""
+
+import os
+import signal
+import socket
+import subprocess
+from contextlib import contextmanager
+
+import pytest
+
+from waiting import eventually
+
+PORT = 9000
+ACCESS_KEY, SECRET_KEY = "test-access", "test-secret"
+
+
+class S3:
+    def __init__(self, process):
+        self.process = process
+
+    def url(self, name):
+        return f"s3://backups/{name}?endpoint=http://127.0.0.1:{PORT}"
+
+    @contextmanager
+    def paused(self):
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitpid(self.process.pid, os.WUNTRACED)
+        try:
+            yield
+        finally:
+            self.process.send_signal(signal.SIGCONT)
+
+
+def is_listening():
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", PORT)) == 0
+
+
+@pytest.fixture
+def s3(tmp_path, monkeypatch):
+    """A server with an empty bucket. The environment has its keys, and no others."""
+    assert [name for _, name in socket.if_nameindex()] == ["lo"], "run make test-object-store"
+    for name in list(os.environ):
+        if name.startswith(("AWS_", "RCLONE_")) or name.lower().endswith("_proxy"):
+            monkeypatch.delenv(name)
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", ACCESS_KEY)
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", SECRET_KEY)
+    (tmp_path / "s3/backups").mkdir(parents=True)
+    options = ["--addr", f"127.0.0.1:{PORT}", "--auth-key", f"{ACCESS_KEY},{SECRET_KEY}", "--config", os.devnull]
+    with subprocess.Popen(["rclone", "serve", "s3", tmp_path / "s3", "--quiet", *options]) as process:
+        try:
+            eventually(is_listening)
+            yield S3(process)
+        finally:
+            process.kill()
