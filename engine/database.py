@@ -305,6 +305,8 @@ class Database(EngineState):
         with self.commit_lock:
             outcome, changes = self._certify(position, origin_node, write_set, prepared)
             time_us = None if prepared is None else prepared.time_us
+            if self.history.is_recording:
+                self.history.entry_stamp = write_set.stamp
             if costly is None or outcome is not None:
                 self.publish(changes, position, time_us=time_us)
             else:

@@ -10,7 +10,7 @@ concurrent write to it aborts the transaction (`Transaction.replaced_tables`).
 
 import contextlib
 from collections.abc import Callable, Mapping
-from functools import cache
+from functools import cache, partial
 from typing import Final
 
 from exdbsql.engine.ddl.definitions import (
@@ -23,6 +23,7 @@ from exdbsql.engine.ddl.definitions import (
 )
 from exdbsql.engine.ddl.index_problems import review_table
 from exdbsql.engine.ddl.own_writes import has_client_writes
+from exdbsql.engine.ddl.recorded_ddl import recorded_ddl
 from exdbsql.engine.ddl.reference_checks import check_references, may_remove_parents
 from exdbsql.engine.ddl.rehearsal import completing, verify_index_keys
 from exdbsql.engine.ddl.resolution import catch_up, resolve
@@ -127,6 +128,8 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
         dots = new_dots(database.origin, placed, database.clock_us(), database.has_level_4)
         redo, version = database.redo, -1
         is_written, builds = redo is None, transaction.builds
+        role = transaction.given_values.session_user
+        stack.enter_context(database.history.defining(partial(recorded_ddl, resolved, schema_change), role))
         if redo is not None and builds is not None and builds.segment == redo.segment:
             resolved = without_parts(resolved, builds.ahead)
         try:
@@ -328,7 +331,9 @@ def apply_with_ddl(
         database.certification.claims.note_new_keys(position, table_id)
     triggered = with_new_triggers(database.dictionary, schema_change)
     report_dropped_rows(database, schema_change)
-    with halting(database):  # The new tables are incomplete without the entry's rows.
+    database.history.entry_stamp = write_set.stamp if database.history.is_recording else None
+    recording = database.history.defining(partial(recorded_ddl, resolved, schema_change))
+    with recording, halting(database):  # The new tables are incomplete without the entry's rows.
         install_schema_change(database, schema_change, is_reported=True)
         replaced = (store for store, _ in schema_change.rebuilt_tables.values())
         rewritten = [store for store in dict.fromkeys((*replaced, *triggered)) if store.kind is REPLICATED]

@@ -258,7 +258,7 @@ class Checkpoints:
             try:
                 self._start(make)
                 while self._rest is not None:
-                    self._write(1 << 40)
+                    self._write(1 << 40, waits=True)
             finally:
                 self._abandon()
 
@@ -278,7 +278,7 @@ class Checkpoints:
         self._paid_s = max(self._paid_s, min(self._due_at_s, self._cost_s))
         file.write(head)
 
-    def _write(self, size: int) -> None:
+    def _write(self, size: int, *, waits: bool = False) -> None:
         """At least one record, and about `size` bytes."""
         if self._rest is None:
             return
@@ -288,6 +288,8 @@ class Checkpoints:
             size -= len(record)
             if size <= 0:
                 return
+        if not self._database.history.is_saved(waits=waits):
+            return
         file.finish()
         self._rest, self.is_under_way, self._put_off = None, False, 0
         self._due_at_s = self._next_due_at_s

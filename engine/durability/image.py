@@ -10,6 +10,7 @@
     ["dots", table id, [[key, origin, counter], ...]]                of DISTRIBUTED tables, any number
     ["vector", table id, knowledge, floor, conflicts...]             of DISTRIBUTED tables
     ["sequences", [[id, next value], ...]]
+    ["history", run, log index, serial]                              the place in the history of commits, if it is on
     ["row ids", last id]                                             written by release 0.3.0; ignored
     ["end", number of rows]
 
@@ -91,6 +92,7 @@ def image(
             pack(["saved dots", one.definition.id, state]) for one in stores if (state := saved_dots(one.distributed))
         ]
         references += [pack(["saved", one.definition.id, state]) for one in stores if (state := saved_rows(one))]
+        references += database.history.checkpoint_chunks()
         stores = [store for store in stores if not store.is_on_disk]
     chunks = _chunks(transaction, [head, *references], stores, numbered, sequences, by_column)
     next(chunks)  # starts the generator, so that dropping it in whatever state ends the transaction
@@ -226,5 +228,6 @@ _LOADERS: Final[Mapping[str, Callable[..., None]]] = {
     "dots": _load_dots,
     "vector": _load_vector,
     "sequences": _load_sequences,
+    "history": lambda database, *place: database.history.replay_place(*place),
     "row ids": lambda database, last: None,
 }

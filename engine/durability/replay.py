@@ -1,6 +1,7 @@
 """Replays redo records during crash recovery. :mod:`exdbsql.engine.log.redo` defines their format."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import ExitStack
 from functools import partial
 from typing import Any, Final
 
@@ -8,10 +9,11 @@ from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.database import Database
 from exdbsql.engine.ddl.definitions import SchemaChange, install_schema_change
 from exdbsql.engine.ddl.in_doubt_commits import prepare_with_ddl_again
+from exdbsql.engine.ddl.recorded_ddl import recorded_ddl
 from exdbsql.engine.ddl.schema_change import prepare_schema_change
 from exdbsql.engine.durability.gathering import Gathering
 from exdbsql.engine.durability.logged_parts import LoggedParts, Parts
-from exdbsql.engine.log.redo import SPILLED, take_in
+from exdbsql.engine.log.redo import SPILLED, Merge, take_in
 from exdbsql.engine.log.unapplied import cannot_apply
 from exdbsql.engine.mvcc.base.empty_stack import with_room
 from exdbsql.engine.mvcc.base.versions import Row
@@ -26,8 +28,9 @@ from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet, key_from_wire, rows_by_key
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.threads.steps import run_steps
+from exdbsql.schema.types.column_batches import BY_COLUMN
 
-_GATHERED: Final = ("row", "rows", "sequence")
+_GATHERED: Final = ("row", "rows", "sequence", "stamp")
 """The kinds of record that do not need the rows of earlier ones."""
 
 
@@ -54,11 +57,13 @@ class Replay:
             "staged": self._staged,
             "installed": self._installed,
             "settled": self._settled,
+            "history": lambda _, *place: database.history.replay_place(*place),
+            "stamp": self._stamp,
         }
 
     def play(self, record: Sequence[Any]) -> None:
         """Apply one decoded record, whose parts are joined."""
-        self._gather(*record)
+        self.gather(*record)
         self._gathering.publish()
 
     def play_all(self, records: Iterable[Sequence[Any]], before_record: Callable[[int], None] | None = None) -> None:
@@ -79,7 +84,7 @@ class Replay:
                 first = number
             try:
                 if joined := parts.join(record):
-                    self._gather(*joined)
+                    self.gather(*joined)
             except Exception as problem:
                 raise cannot_apply(_records(first, number), problem) from problem
             if is_alone:
@@ -87,8 +92,13 @@ class Replay:
                 first = number + 1
         self._publish_records(first, number)
 
-    def _gather(self, kind: str, *parts: Any) -> None:
+    def gather(self, kind: str, *parts: Any) -> None:
+        """Like `play`, but rows may wait for `publish_gathered`."""
         self._kinds[kind](*parts)
+
+    def publish_gathered(self) -> None:
+        """Publish the waiting rows."""
+        self._gathering.publish()
 
     def _publish_records(self, first: int, last: int) -> None:
         try:
@@ -120,20 +130,29 @@ class Replay:
         return self._database.tables_by_id[table_id]
 
     def _row(self, _: int, table_id: int, key: Any, row: Row | None) -> None:
-        self._gathering.add(self._store(table_id), (key,), (row,))
+        if self._database.history.logged_stamp is None:
+            self._gathering.add(self._store(table_id), (key,), (row,))
+        else:
+            self._rows(0, [(table_id, (key,), (row,))], ())
+
+    def _stamp(self, _: int, serial: int, time_us: int, role: str) -> None:
+        self._database.history.replay_stamp(serial, time_us, role, self.publish_gathered)
 
     def _rows(self, _: int, changes: Sequence[Any], dots: Sequence[Any], merges: Sequence[Any] = ()) -> None:
-        if not (dots or merges or any(keys == SPILLED for _, keys, _ in changes)):
+        is_recorded = self._database.history.logged_stamp is not None
+        if not (is_recorded or dots or merges or any(keys == SPILLED for _, keys, _ in changes)):
             for table_id, keys, rows in changes:
                 self._gathering.add(self._store(table_id), keys, rows)
             return
         self._gathering.publish()
-        self._publish(self._changes(changes), dots)
-        for table_id, knowledge, floor, gone, *conflicts in merges:
-            keys = [key_from_wire(key) for key in gone]
+        made: list[Merge] = [
+            (self._store(one), Knowledge.from_wire(known), dict(floor), [*map(key_from_wire, gone)], ConflictLog(*log))
+            for one, known, floor, gone, *log in merges
+        ]
+        self._publish(self._changes(changes), dots, made)
+        for store, knowledge, floor, gone, conflicts in made:
             with self._database.commit_lock:  # the table may be moving
-                distributed = self._store(table_id).distributed
-                take_in(distributed, Knowledge.from_wire(knowledge), dict(floor), keys, ConflictLog(*conflicts))
+                take_in(store.distributed, knowledge, floor, gone, conflicts)
 
     def _part(self, _: int, key: bytes, number: int, chunk: bytes) -> None:
         self._parts[key, number] = chunk
@@ -143,9 +162,12 @@ class Replay:
         if resolved.parts:
             parts = [self._parts.pop((resolved.rehearsal, number)) for number in range(sum(resolved.parts))]
             resolved = with_parts(resolved, parts)
-        with database.commit_lock:
-            install_schema_change(database, self._prepare(resolved, self._written(changes)))
-        self._publish(self._changes(changes), dots)
+        with ExitStack() as stack:
+            with database.commit_lock:
+                schema_change = self._prepare(resolved, self._written(changes))
+                stack.enter_context(database.history.defining(partial(recorded_ddl, resolved, schema_change), ""))
+                install_schema_change(database, schema_change)
+            self._publish(self._changes(changes), dots)
 
     def _prepare(self, resolved: ResolvedDdl, written: Written) -> SchemaChange:
         return prepare_schema_change(self._database, resolved, written)
@@ -186,7 +208,11 @@ class Replay:
         return {table_id: self._writes(keys, rows) for table_id, keys, rows in changes}
 
     def _writes(self, keys: Any, rows: Any, store: StoredTable | None = None) -> Writes:
-        return rows.writes(store) if isinstance(rows, Parts) else rows_by_key(keys, rows, store)
+        if keys == BY_COLUMN and store is not None:
+            return {key: row for batch in rows for key, row in zip(*store.unpack(batch), strict=True)}
+        if isinstance(rows, Parts):
+            return rows.writes(store)
+        return rows if isinstance(rows, Mapping) else rows_by_key(keys, rows, store)
 
     def _dots(self, dots: Sequence[Any], changes: Changes) -> list[StoreDots]:
         made: list[StoreDots] = []
@@ -198,8 +224,8 @@ class Replay:
                 made.append((store, dot_run(store, parts[0], parts[1], dict(changes)[store], *parts[2:])))
         return made
 
-    def _publish(self, changes: Changes, dots: Sequence[Any]) -> None:
+    def _publish(self, changes: Changes, dots: Sequence[Any], merges: Sequence[Merge] = ()) -> None:
         database = self._database
         with database.commit_lock:
-            database.publish(changes, database.head[1], self._dots(dots, changes))
+            database.publish(changes, database.head[1], self._dots(dots, changes), merges)
             database.prune_locked()

@@ -100,6 +100,7 @@ class Storage:
         """
         storage = cls(folder, memory_limit, debug, settings)
         try:
+            storage.engine.history.open(folder)
             if storage._log.is_new:
                 storage._found(schema or new_dictionary(), seed)
             else:
@@ -136,6 +137,7 @@ class Storage:
         engine = self.engine
         engine.redo = Redo(engine, self._log, by_column=True)
         engine.sequences.keep = self._keep_sequence
+        engine.history.recovered()
 
     def _keep_sequence(self, sequence_id: int, upcoming: int) -> None:
         engine = self.engine

@@ -46,7 +46,8 @@ def restore_saved(disk: Disk, log: WriteAheadLog) -> None:
 
 
 def close_disk(database: Database) -> None:
-    """End the moves of tables, and remove the working folder."""
+    """End the history and the moves of tables, and remove the working folder."""
+    database.history.close()
     database.placement.close()
     database.disk.close()
 

@@ -15,6 +15,8 @@ logged as its result (:mod:`exdbsql.engine.txn.resolved_ddl`). Each record is on
     ["staged", position, operation, number, piece]              rows of the next "shipped" record of a large exchange
     ["installed", position, operation, first dots]              the commit and end of a large exchange
     ["settled", position, operation]                            the end of a prepared exchange
+    ["history", position, run, log index, serial]               a place in the history of commits (level 4)
+    ["stamp", position, serial, time, role]                     what the history needs of the next commit (level 4)
 
 `position` is the replicated log position that precedes the change. A change is ``[table id, keys, rows]``, with None
 for a deleted row. In the "rows" record of a standalone database without dots, a large change without deletions is
@@ -108,18 +110,17 @@ class Redo:
             ((key, row),) = writes.items()
             self._write(["row", position, store.definition.id, key, row])
         elif kept or merges:
-            more = [
-                [store.definition.id, knowledge.to_wire(), _pairs(floor), list(gone), *conflicts.to_wire()]
-                for store, knowledge, floor, gone, conflicts in merges
-            ]
+            more = merges_to_wire(merges)
             by_column = self._by_column and not (merges or any(keyed for _, keyed in dots))
-            self._write(["rows", position, self.with_parts(kept, by_column), _dots(self._database, dots), more])
+            self._write(["rows", position, self.with_parts(kept, by_column), dots_to_wire(self._database, dots), more])
         return True
 
     def definitions(self, resolved: bytes, changes: LoggedChanges, dots: Sequence[StoreDots]) -> bool:
         """Log DDL and its rows, which have the final ids of their tables. Return True, like `rows`."""
         kept = [(store, writes) for store, writes in changes if not store.definition.is_temporary]
-        self._write(["resolved", self._database.head[1], resolved, self.with_parts(kept), _dots(self._database, dots)])
+        self._write(
+            ["resolved", self._database.head[1], resolved, self.with_parts(kept), dots_to_wire(self._database, dots)]
+        )
         return True
 
     @property
@@ -174,6 +175,22 @@ class Redo:
         if not self._database.in_cluster:
             self._write(["sequence", sequence_id, upcoming])
             self.sequences_end = self.written
+
+    def history(self, run: str, entry: int, serial: int) -> None:
+        """Log a place in the history of commits (:mod:`exdbsql.engine.history.recorder`)."""
+        self._write(["history", self._database.head[1], run, entry, serial])
+
+    def stamp(self, serial: int, time_us: int, role: str) -> None:
+        """Log what recovery needs to add the next commit to that history."""
+        self._write(["stamp", self._database.head[1], serial, time_us, role])
+
+    def empty(self) -> None:
+        """Log a commit without changes."""
+        self._write(["rows", self._database.head[1], (), (), ()])
+
+    def sync(self) -> None:
+        """Wait until the records are on disk. This needs no lock."""
+        self._log.sync(self.written)
 
     def tombstones(self, store: "StoredTable", known_to_all: Vector) -> None:
         """Log the removal of the tombstones that this vector covers."""
@@ -234,13 +251,22 @@ def changes_to_wire(changes: LoggedChanges, by_column: bool = False, in_parts: b
     ]
 
 
-def _dots(database: LoggedDatabase, dots: Sequence[StoreDots]) -> list[Any]:
+def dots_to_wire(database: LoggedDatabase, dots: Sequence[StoreDots]) -> list[Any]:
+    """Dots as the records have them."""
     return [
         [store.definition.id, made.origin, made.first, *filter(None, [made.lineage])]
         if isinstance(made, DotRun) and spilled_of(database, [(store, made.writes)])
         else [store.definition.id, [[key, *dot] for key, dot in store.distributed.listed(made)]]
         for store, made in dots
         if made and store.distributed is not None
+    ]
+
+
+def merges_to_wire(merges: Sequence[Merge]) -> list[Any]:
+    """Merges as the records have them."""
+    return [
+        [store.definition.id, knowledge.to_wire(), _pairs(floor), list(gone), *conflicts.to_wire()]
+        for store, knowledge, floor, gone, conflicts in merges
     ]
 
 

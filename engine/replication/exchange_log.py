@@ -73,6 +73,7 @@ class ExchangeLog:
 
     def write_commit(self, operation: str, first_dots: Mapping[int, Dot]) -> None:
         """Log the commit of a large exchange."""
+        self._database.history.announce_local()
         if (redo := self._database.redo) is not None:
             self.has_logged_pieces = True
             redo.installed(operation, first_dots)
@@ -141,6 +142,7 @@ class ExchangeLog:
         with self._database.commit_lock:
             for store in overflowing_tables(self._database, self._pending[operation]):
                 self._database.placement.move_now(store)
+            self._database.history.announce_local()
             Installation(self._database, self._pending[operation], first_dots).complete()
             self._drop(operation)
         self._database.prune()

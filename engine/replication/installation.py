@@ -15,6 +15,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.history.encoding import Batch, TableChanges
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.garbage import Garbage
@@ -66,6 +67,8 @@ class Installation:
         database.advance_installation = self.step
         pending.progress = Progress(Phase.APPLYING, 0, pending.rows)
         self._allocate_dots()
+        if database.history.announced is not None:
+            self._record()
 
     def step(self) -> int | None:
         """Take a step and return its cost, or None at the end. After a failure, which only recovery repairs, raise it."""
@@ -90,6 +93,18 @@ class Installation:
                 origin, counter = self._first_dots[one.store.definition.id][:2]
                 one.store.distributed.knowledge |= Knowledge({origin: counter + one.settled - 1})
 
+    def _record(self) -> None:
+        """The history has the exchange where the log has it, before the commits between the steps."""
+        merges = [(one.store, one.final_knowledge(), one.floor, (), one.conflicts) for one in self._tables]
+        incoming = [
+            TableChanges(one.store, one.store.name, _batches(one.frozen(), self._new_dots(one))) for one in self._tables
+        ]
+        self._database.history.add((), (), merges, incoming)
+
+    def _new_dots(self, one: Incoming) -> Iterator[Dot]:
+        origin, first = self._first_dots[one.store.definition.id][:2]
+        return zip(itertools.repeat(origin), itertools.count(first))
+
     def _run(self) -> Steps[None]:
         """The dots follow all rows. In a single pass, the dicts of both would grow in the same step."""
         for one in self._tables:
@@ -97,10 +112,9 @@ class Installation:
                 yield from self._install_in_memory(one)
             elif one.rows:
                 yield from one.spill(self._database.disk)
-            origin, first = self._first_dots[one.store.definition.id][:2]
-            new_dots = zip(itertools.repeat(origin), itertools.count(first))
+            new_dots = self._new_dots(one)
             for dots in one.dot_batches():
-                _assign_dots(one, list(dots), list(dots.values()), new_dots)
+                assign_dots(one.store, list(dots), _numbered(one, list(dots.values()), new_dots))
                 yield self._pending.advance(len(dots)) if one.store.is_on_disk else len(dots)
         # A commit between the steps may fill an empty table, which then needs another kind of batch.
         for _ in range(_MOST_STAGINGS):
@@ -142,14 +156,21 @@ def overflowing_tables(database: "EngineState", pending: PreparedExchange) -> li
     return [store for store in stores if database.placement.allows_disk(store.definition)]
 
 
-def _assign_dots(one: Incoming, keys: Sequence[Key], dots: Sequence[Any], new_dots: Iterator[Dot]) -> None:
+def _numbered(one: Incoming, dots: Sequence[Any], new_dots: Iterator[Dot]) -> Sequence[Any]:
     """Number the resolved conflicts in the order of the writes, which recovery reproduces."""
-    distributed = one.store.distributed
+    return [dot and numbered(dot, new_dots) for dot in dots] if one.settled else dots
+
+
+def _batches(one: Incoming, new_dots: Iterator[Dot]) -> Iterator[Batch]:
+    return ((keys, rows, _numbered(one, dots, new_dots)) for keys, rows, dots in one.pieces())
+
+
+def assign_dots(store: StoredTable, keys: Sequence[Key], dots: Sequence[Any]) -> None:
+    """Set the dots of incoming changes. None leaves a key without one."""
+    distributed = store.distributed
     assert distributed is not None
     if not all(dots):
         distributed.forget([key for key, dot in zip(keys, dots, strict=True) if dot is None])
         keys, dots = list(itertools.compress(keys, dots)), list(filter(None, dots))
-    if one.settled:
-        dots = [numbered(dot, new_dots) for dot in dots]
     distributed.note_arrivals(dots)
     distributed.assign(keys, dots)

@@ -6,6 +6,7 @@ large exchange precede that record in pieces (`staged_pieces`). Many rows for a 
 
 import itertools
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from copy import copy
 from dataclasses import field, replace
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final
@@ -129,6 +130,12 @@ class Incoming:
         if self.spilled is not None:
             return self.spilled.dots(piece_rows())
         return (dict(zip(keys, self.dots_of(keys), strict=True)) for keys in pieces(self.rows))
+
+    def frozen(self) -> "Incoming":
+        """Return a copy of the changes that stays the same during and after their installation."""
+        if (spilled := copy(self.spilled)) is not None:
+            spilled.writes = spilled.writes.frozen()
+        return Incoming(self.store, rows=dict(self.rows), dots=dict(self.dots), spilled=spilled, settled=self.settled)
 
     def spill(self, disk: Disk) -> Steps[None]:
         """Move the changes to disk."""

@@ -132,6 +132,7 @@ class ReceivedTables:
             elif writes := _difference(store.rows_at(), received.rows):
                 changes.append((store, writes))
         self._tables, self._draining = {}, []
+        database.history.skip_to(position)
         database.publish(changes, position, time_us=time_us)
 
     def _table(self, table_id: int) -> _ReceivedTable:

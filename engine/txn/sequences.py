@@ -168,6 +168,12 @@ class SequenceValues:
             self._take_back(*self._ready_for)
             return dict(self._upcoming)
 
+    def moved_since(self, known: Mapping[int, int]) -> dict[int, int]:
+        """Return the positions that differ from `known`. They lie beyond the values that are `ready`."""
+        with self._lock:
+            present = self._upcoming.items()
+            return {} if present <= known.items() else dict(present - known.items())
+
     def position(self, sequence_id: int) -> Position | None:
         """The position after all blocks, or None at the sequence's start."""
         with self._lock:

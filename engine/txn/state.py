@@ -14,6 +14,7 @@ from weakref import ref
 from exdbsql.engine.builds.builder import Builds
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError, is_damage
+from exdbsql.engine.history.recorder import History
 from exdbsql.engine.log.redo import Merge, Redo
 from exdbsql.engine.mvcc.base.disposal import Footprint
 from exdbsql.engine.mvcc.base.row_sizes import refuse_for_lack_of_memory, refuse_growth
@@ -109,6 +110,7 @@ class EngineState:
         recent: the changes committed while a SERIALIZABLE transaction was open.
         pending_reads: prepared SERIALIZABLE commits that read LOCAL or DISTRIBUTED tables.
         redo: logs changes before they are published; None if the database is not durable.
+        history: records the commits for the archive and the replication slots.
         has_other_writers: whether a long commit could delay another session or node.
         on_database_removed: called under the commit lock with the name of a dropped or renamed database.
         on_discarded: called with rows and indexes that no new snapshot can read. It must not block.
@@ -125,6 +127,7 @@ class EngineState:
         *("__dict__", "__weakref__", "code", "commit_lock", "dictionary", "head", "in_force", "is_debug"),
         *("failure", "placement", "prune_wanted", "recent", "redo", "installing", "sequences", "snapshots", "unpruned"),
         *("_closed", "disk", "in_cluster", "links", "memory_ceiling", "memory_limit", "memory_used", "row_ids"),
+        "history",
     )
 
     def __init__(
@@ -195,6 +198,7 @@ class EngineState:
         self._closed = False
         self.origin = node_id
         self.clock_us: Callable[[], int] = wall_clock_us
+        self.history = History(self)
 
     @abstractmethod
     def commit_locally(self, transaction: Transaction) -> None:
@@ -239,6 +243,7 @@ class EngineState:
     def close(self) -> None:
         """Refuse new transactions; those that are open may end."""
         self._closed, self.is_suspended = True, False
+        self.history.close()
         self.placement.close()
 
     def suspend(self) -> None:
@@ -306,9 +311,15 @@ class EngineState:
                     time_us = self.clock_us() if time_us is None else time_us
                     dots = new_dots(self.origin, changes, time_us, self.has_level_4)
                     break
+        recorded = None
+        if self.history.is_recording:
+            role = "" if committer is None else committer.given_values.session_user
+            recorded = self.history.announce(changes, position, bool(merges), role)
         try:
             if self.redo is not None and not is_written:
                 is_written = self.redo.rows(changes, position, dots, merges)
+            if recorded is not None:
+                self.history.add(recorded, dots, merges)
             for store, writes in changes:
                 if type(writes) is not dict:
                     if origins := getattr(writes, "origins", None):
@@ -328,6 +339,7 @@ class EngineState:
             self.head = (version, position)
         except BaseException as problem:
             if is_written or self.redo is None:
+                self.history.missed = self.history.announced
                 if self.may_repair and is_damage(problem) and position > self.head[1]:
                     publish_around_damage(self, position, changes, dots, problem)
                     return

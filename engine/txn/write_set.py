@@ -74,9 +74,12 @@ class TableWrites:
 
 
 class WriteSet:
-    """The changes, snapshot position, serialized read set and waivers of one transaction."""
+    """The changes, snapshot position, serialized read set and waivers of one transaction.
 
-    __slots__ = ("read_set", "snapshot_position", "tables", "waivers")
+    From feature level 4, `stamp` has its time and role for the history of commits. Certification ignores it.
+    """
+
+    __slots__ = ("read_set", "snapshot_position", "stamp", "tables", "waivers")
 
     def __init__(
         self,
@@ -84,7 +87,9 @@ class WriteSet:
         tables: tuple[TableWrites, ...],
         read_set: tuple[SerializedReads, ...] = (),
         waivers: Waivers = NO_WAIVERS,
+        stamp: tuple[int, str] | None = None,
     ) -> None:
+        self.stamp = stamp
         self.snapshot_position = snapshot_position
         self.tables = tables
         self.read_set = read_set
@@ -93,10 +98,11 @@ class WriteSet:
     def to_bytes(self) -> bytes:
         """The write set as bytes for the log."""
         tables = [table.to_wire() for table in self.tables]
+        head = self.snapshot_position if self.stamp is None else (self.snapshot_position, *self.stamp)
         if self.read_set or self.waivers:
-            parts = [self.snapshot_position, tables, [table_reads.to_wire() for table_reads in self.read_set]]
+            parts = [head, tables, [table_reads.to_wire() for table_reads in self.read_set]]
             return pack([*parts, *([table, key, list(values)] for (table, key), values in self.waivers.items())])
-        return pack([self.snapshot_position, tables])
+        return pack([head, tables])
 
     @staticmethod
     def from_bytes(data: bytes | bytearray | memoryview, stores: Mapping[int, StoredTable] = {}) -> "WriteSet":
@@ -127,10 +133,13 @@ class WriteSet:
                 tables.append(TableWrites(int(table_id), str(shape), writes, index_keys))
                 if len(rest) > 3:
                     tables[-1].new_keys = list(map(value_from_wire, rest[3]))
+            position, stamp = unpacked[0], None
+            if type(position) is tuple:
+                position, stamp = position[0], (int(position[1]), str(position[2]))
             if len(unpacked) == 2:
-                return WriteSet(int(unpacked[0]), tuple(tables))
+                return WriteSet(int(position), tuple(tables), (), NO_WAIVERS, stamp)
             waivers = {(str(table), str(key)): dict.fromkeys(values) for table, key, values in unpacked[3:]}
-            return WriteSet(int(unpacked[0]), tuple(tables), tuple(map(reads_from_wire, unpacked[2])), waivers)
+            return WriteSet(int(position), tuple(tables), tuple(map(reads_from_wire, unpacked[2])), waivers, stamp)
         except (TypeError, ValueError, IndexError, KeyError, OverflowError) as problem:
             raise ProtocolError(f"invalid write set: {problem}") from problem
 

@@ -104,6 +104,7 @@ class Database:
         engine.before_ddl = self._prefer_newest_ddl
         self._lock = new_reentrant_lock()  # a forgotten connection may be collected, and forgets its session, inside it
         self._closed = False
+        engine.history.ready()
         close_in_children(self)
 
     @property

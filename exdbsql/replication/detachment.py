@@ -187,6 +187,7 @@ class KeptTables:
 
     def _take(self, store: StoredTable, aside: _SetAside) -> None:
         engine = self._engine
+        engine.history.restart()
         kept = frozen_copy(store, engine.head[0])
         kept.distributed = store.distributed
         engine.origin = another_origin(store, engine.origin)
@@ -295,6 +296,7 @@ class KeptTables:
             engine.publish([(store, rows)], engine.head[1], [(store, first)] if first else ())
             for keyed in batches:
                 engine.publish([(store, {})], engine.head[1], [(store, keyed)])
+            engine.history.restart()
             if store.distributed is not None and old.distributed is not None:
                 if known:
                     _forget_removed(old.distributed, store.distributed)

@@ -164,7 +164,9 @@ class SentAhead:
             rest.append(TableWrites(writes.table_id, writes.shape, with_origins_of(writes.rows, new), writes.keys))
             writes.new_keys = None  # The origin certifies `write_set`, and must know no more than the other nodes.
             taken_back.append([writes.table_id, gone])
-        left = WriteSet(write_set.snapshot_position, tuple(rest), write_set.read_set, write_set.waivers).to_bytes()
+        left = WriteSet(
+            write_set.snapshot_position, tuple(rest), write_set.read_set, write_set.waivers, write_set.stamp
+        ).to_bytes()
         self.whole, self.rest = write_set, (taken_back, left)
         return [COMMIT, token, self.token, len(self.sendings), taken_back, left]
 
@@ -346,7 +348,7 @@ def put_together(parts: list[bytes], taken_back: list[Any], rest: WriteSet) -> W
         rows = tables.pop(writes.table_id, {})
         rows.update(writes.rows)
         whole.append(TableWrites(writes.table_id, writes.shape, with_origins_of(writes.rows, rows), writes.keys))
-    return WriteSet(rest.snapshot_position, tuple(whole), rest.read_set, rest.waivers)
+    return WriteSet(rest.snapshot_position, tuple(whole), rest.read_set, rest.waivers, rest.stamp)
 
 
 def _read_parts(parts: list[bytes], taken_back: list[Any]) -> dict[int, dict[Key, Row | None]]:

@@ -40,6 +40,7 @@ def _rewrite(engine: Engine, store: StoredTable) -> str:
     if copy.has_lost_dots:
         claim_only_stored(engine, store)
     engine.publish([], engine.head[1], is_written=True)
+    engine.history.restart()
     if store.count() < before:
         return f"{before - store.count()} of {before} rows"
     return "the versions of some rows or deletions" if copy.has_lost_dots else ""

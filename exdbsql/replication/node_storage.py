@@ -136,6 +136,7 @@ class NodeStorage:
         self._under_way: Callable[[], Iterable[tuple[bytes, PreparedCommit]]] = tuple
         try:
             is_new = self._log.is_new
+            self.engine.history.open(folder if reader is None else None)
             if is_new:
                 _tell_of_others(folder)
             elif (saved := recovery.read_files(node_id)) is not None:
@@ -258,6 +259,7 @@ class NodeStorage:
             self.erase()
         self._saved, self.is_starting = None, False
         self.engine.redo = self._redo
+        self.engine.history.recovered(is_whole=self.engine.unreadable is None)
         if detached:
             self.engine.exchange.drop_kept()
         elif self.engine.unreadable is None:  # a damaged node ships no rows before its next checkpoint

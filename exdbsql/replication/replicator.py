@@ -189,6 +189,7 @@ class Replication:
         """
         self.node = self._stages.node = node
         self._send_early(send_early)
+        self._engine.history.cluster_id = lambda: int(self.node.status().cluster)
         if self.storage is not None:
             self.is_ready = self.storage.has_log and not (awaits_seed or self.has_diverged)
             self.storage.start(detached=detached)
@@ -541,7 +542,10 @@ class Replication:
     def _prepare(self, token: bytes, transaction: Transaction, own_stages: int = 0) -> PreparedCommit:
         """Another staged commit can cause a false conflict, so a transaction without DDL stays open beside one."""
         ends = not self.log.has_stages(own_stages)
-        return self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token), ends)
+        prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token), ends)
+        if self.log.level >= LEVEL_4_ROWS:  # Any node may keep a history.
+            prepared.write_set.stamp = self._engine.clock_us(), transaction.given_values.session_user
+        return prepared
 
     def _complete_command(
         self, token: bytes, prepared: PreparedCommit, command: bytes, sent: Sent | None, logged: ExitStack | None

@@ -129,7 +129,7 @@ class OutgoingRows:
         for writes in self.tables.values():
             writes.rejected.clear()  # Only this node has them, so they must not decide the entry (R2).
         tables = tuple(map(without_spilled_rows, write_set.tables))
-        rest = WriteSet(write_set.snapshot_position, tables, write_set.read_set, write_set.waivers)
+        rest = WriteSet(write_set.snapshot_position, tables, write_set.read_set, write_set.waivers, write_set.stamp)
         count, size = sum(map(len, self.tables.values())), sum(writes.size for writes in self.tables.values())
         listed = [True] if count <= LISTED_KEYS and size <= _LISTED_BYTES and self._has_level_4() else []
         return rest.to_bytes(), [[one, *keys, deletes, *listed] for one, (keys, deletes) in self._outlines.items()]

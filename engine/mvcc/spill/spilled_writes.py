@@ -349,6 +349,14 @@ class SpilledWrites(LargeWrites):
         other._replace_spaces(lambda space: space.pinned())
         return other
 
+    def frozen(self) -> "SpilledWrites":
+        """Return a read-only copy without index entries, which stays the same after the commit."""
+        other = copy(self)
+        other.proofs, other.open_generation = {}, None
+        other.drop_derived()
+        other._replace_spaces(lambda space: space.pinned())
+        return other
+
     def thaw(self) -> None:
         """Make the key spaces writable, and hide their later changes from all copies."""
         shared, self._unchanged = self._unchanged, {}

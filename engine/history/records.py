@@ -1,0 +1,136 @@
+"""The format of commits in the history and in the archive.
+
+A frame has a kind, a length, a CRC-32 of these and of its data, and the data. A commit is any number of PART frames and
+one COMMIT frame. The parts of a small commit are inside its COMMIT frame.
+"""
+
+import zlib
+from collections.abc import Iterator, Mapping, Sequence
+from struct import Struct
+from typing import IO, Any, Final, NamedTuple
+
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.sqlstate import DATA_CORRUPTED
+from exdbsql.schema.types.codec import unpack_tuples
+
+LSN_SHIFT: Final = 8
+"""An LSN is an index or a number shifted by so many bits, which leaves room for the messages within a commit."""
+
+HEADER, PART, COMMIT = b"H", b"P", b"C"
+_FRAME: Final = Struct(">cII")
+
+
+class Position(NamedTuple):
+    """The place after a commit.
+
+    Attributes:
+        entry: the log index of the last replicated commit. It is the same on all nodes.
+        serial: counts the node's other commits. It starts from the clock, so a later run has higher ones.
+    """
+
+    entry: int
+    serial: int
+
+    @property
+    def number(self) -> int:
+        """Grows with each commit of one node."""
+        return self.entry + self.serial
+
+
+class Part(NamedTuple):
+    """The net changes of some keys of a table, in its layout after the commit's DDL.
+
+    Attributes:
+        rows, old: for each key, the row after and before the commit, or None.
+        origins: the former keys of rows whose primary key has changed, as far as they are known.
+        dots: in a large exchange, the dot of each key or None. Otherwise it is empty.
+    """
+
+    table_id: int
+    keys: Sequence[Key]
+    rows: Sequence[Row | None]
+    old: Sequence[Row | None]
+    origins: Mapping[Key, Key]
+    dots: Sequence[Dot | None]
+
+
+class Commit(NamedTuple):
+    """A committed transaction. The fields up to `inner_parts` are the contents of its COMMIT frame.
+
+    Attributes:
+        is_entry: whether it came through the replicated log. It may have node-local rows too.
+        role: the session user, or "" for work of the database itself, such as an exchange.
+        sequences: the ID and the next value of each sequence that has moved.
+        dots: the encoded dots and merges, as in a redo record, or b"".
+        ddl, delta: the encoded `ResolvedDdl` and its `Delta`, or b"".
+        emptied: the IDs of the tables that it empties before it changes rows.
+        tables: the ID, the stored name, and the numbers of inserted, updated and deleted rows.
+        start, end: its offsets in `file`.
+    """
+
+    position: Position
+    is_entry: bool
+    time_us: int
+    role: str
+    sequences: Sequence[tuple[int, int]]
+    dots: bytes
+    ddl: bytes
+    delta: bytes
+    emptied: Sequence[int]
+    tables: Sequence[tuple[int, str, int, int, int]]
+    inner_parts: bytes
+    file: IO[bytes]
+    start: int
+    end: int
+
+    def parts(self) -> Iterator[Part]:
+        """Yield the changes, table by table. The file must still be open."""
+        if self.inner_parts:
+            return map(_part, unpack_tuples(self.inner_parts))
+        frames = read_frames(self.file, self.start, self.end)
+        return (_part(unpack_tuples(data)) for kind, data, _ in frames if kind == PART)
+
+
+def _part(wire: Sequence[Any]) -> Part:
+    table_id, keys, rows, old, origins, dots = wire
+    return Part(table_id, keys, rows, old, dict(origins), dots)
+
+
+def framed(kind: bytes, data: bytes) -> bytes:
+    """Encode a frame."""
+    return _FRAME.pack(kind, len(data), _checksum(kind, data)) + data
+
+
+def _checksum(kind: bytes, data: bytes) -> int:
+    return zlib.crc32(data, zlib.crc32(kind, len(data)))
+
+
+def _damaged(file: IO[bytes], offset: int) -> OperationalError:
+    where = f" in {name}" if isinstance(name := getattr(file, "name", None), str) else ""
+    return OperationalError(f"the history of commits{where} is damaged at byte {offset}", sqlstate=DATA_CORRUPTED)
+
+
+def read_frames(file: IO[bytes], start: int, stop: int) -> Iterator[tuple[bytes, bytes, int]]:
+    """Yield the kind, the data and the end of each frame. Several iterators can share a file. Damage raises XX001."""
+    while start < stop:
+        file.seek(start)
+        kind, length, checksum = _FRAME.unpack(file.read(_FRAME.size).ljust(_FRAME.size, b"\xff"))
+        end = start + _FRAME.size + length
+        if end > stop or _checksum(kind, data := file.read(length)) != checksum:
+            raise _damaged(file, start)
+        yield kind, data, end
+        start = end
+
+
+def read_commits(file: IO[bytes], start: int = 0, stop: int | None = None) -> Iterator[Commit]:
+    """Yield the commits between two offsets. Damage raises XX001."""
+    stop = file.seek(0, 2) if stop is None else stop
+    for kind, data, end in read_frames(file, start, stop):
+        if kind == COMMIT:
+            position, *fields = unpack_tuples(data)
+            yield Commit._make((Position(*position), *fields, file, start, end))
+            start = end
+    if start != stop:
+        raise _damaged(file, start)

@@ -1,0 +1,205 @@
+"""The files of the history.
+
+::
+
+    000000000007.segment    two HEADER frames, with its place and with the definitions there, and then commits
+    000000004711.copy       a segment of another node, which has the replicated commits up to that log index
+    archived                if it exists, the history continues while the database is opened without its archive
+"""
+
+import os
+import shutil
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from itertools import islice
+from pathlib import Path
+from tempfile import mkdtemp
+from typing import IO, Final, NamedTuple
+
+from exdbsql.engine.history.records import HEADER, Position, framed, read_commits, read_frames
+from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
+from exdbsql.schema.errors import Error
+from exdbsql.schema.files.disk_sync import make_folder, sync_file, sync_folder
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.types.codec import pack, unpack
+
+FORMAT: Final = 1
+
+
+class Mark(NamedTuple):
+    """A place in the history of a node. `cluster` is 0 for a standalone database and a detached node."""
+
+    run: str
+    cluster: int
+    position: Position
+    time_us: int
+
+
+class Segment(NamedTuple):
+    """The state of a segment file.
+
+    Attributes:
+        follows: the number at which the previous segment of its run ends.
+        body, size: the offsets between which it has whole commits.
+    """
+
+    path: Path
+    run: str
+    cluster: int
+    node: int
+    follows: int
+    start: Position
+    end: Position
+    start_us: int
+    end_us: int
+    body: int
+    size: int
+
+    @property
+    def skips(self) -> bool:
+        """Whether replicated commits are missing before it, because the node has caught up from a snapshot."""
+        return self.follows != self.start.number
+
+    def definitions(self, file: IO[bytes]) -> Dictionary:
+        """Read the definitions at its start."""
+        _, (_, data, _) = read_frames(file, 0, self.body)
+        return dictionary_from_wire(unpack(data))
+
+
+class SegmentFiles:
+    """The segments of a node. One thread at a time changes them, and any may read the attributes.
+
+    Attributes:
+        folder: None until a database without a data directory needs a temporary one.
+        own: the node's segments in order. The last one takes new commits.
+        copies: the segments from other nodes. They have no run.
+    """
+
+    def __init__(self) -> None:
+        self.folder: Path | None = None
+        self.is_durable = False
+        self.own: tuple[Segment, ...] = ()
+        self.copies: tuple[Segment, ...] = ()
+
+    def open(self, folder: Path) -> None:
+        """Read a durable database's segments. One that cannot be read is deleted with all before it."""
+        self.folder, self.is_durable = folder, True
+        with suppress(OSError, Error, ValueError):
+            paths = sorted(folder.glob("*.segment"), reverse=True)
+            for age, path in enumerate(paths):
+                if int(path.stem) + age != int(paths[0].stem):
+                    break
+                self.own = (_with_end(_read_header(path), self.own[0] if self.own else None), *self.own)
+        with suppress(OSError, Error, ValueError):
+            self.copies = tuple(map(_read_copy, sorted(folder.glob("*.copy"))))
+        with suppress(OSError):
+            for path in set(folder.glob("*.*")).difference(one.path for one in self.own + self.copies):
+                path.unlink()
+
+    def path(self, name: str) -> Path:
+        """Return the path of a file, and create the folder."""
+        self.folder = self.folder or Path(mkdtemp(prefix="exdbsql-history-"))
+        if not self.folder.exists():
+            make_folder(self.folder)
+        return self.folder / name
+
+    def create(self, name: str, pieces: Iterable[bytes]) -> Path:
+        """Write a file atomically."""
+        path, unfinished = self.path(name), self.path(f"{name}.new")
+        try:
+            with open(unfinished, "wb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+                file.writelines(pieces)
+            self.sync(unfinished)
+            unfinished.replace(path)
+        finally:
+            unfinished.unlink(missing_ok=True)
+        if self.is_durable:
+            sync_folder(path.parent)
+        return path
+
+    def sync(self, path: Path) -> None:
+        """Make a file durable if the database is."""
+        if self.is_durable:
+            with path.open("r+b") as file:
+                sync_file(file.fileno())
+
+    def begin(self, mark: Mark, node: int, definitions: Dictionary) -> None:
+        """Start a segment."""
+        last, follows = self.own[-1] if self.own else None, mark.position.number
+        if last is not None and last.run == mark.run:
+            self.sync(last.path)
+            follows = last.end.number
+        place = [FORMAT, mark.run, f"{mark.cluster:x}", node, follows, *mark.position, mark.time_us]
+        frames = [framed(HEADER, pack(one)) for one in (place, dictionary_to_wire(definitions))]
+        number = 1 if last is None else int(last.path.stem) + 1
+        self.own += (_read_header(self.create(f"{number:012d}.segment", frames)),)
+
+    def append(self, frames: Iterable[bytes], end: Mark) -> None:
+        """Add whole commits to the last segment."""
+        last = self.own[-1]
+        try:
+            with last.path.open("r+b") as file:
+                file.seek(last.size)
+                file.writelines(frames)
+                size = file.tell()
+        except BaseException:
+            os.truncate(last.path, last.size)
+            raise
+        self.own = (*self.own[:-1], last._replace(end=end.position, end_us=end.time_us, size=size))
+
+    def add_copy(self, path: Path) -> None:
+        """Register a copy that `create` has written."""
+        self.copies = tuple(sorted([*(one for one in self.copies if one.path != path), _read_copy(path)]))
+
+    def trim(self, is_needed: Callable[[Segment], bool], limit: int) -> bool:
+        """Delete the oldest segments, if they are not needed or exceed `limit` bytes. Return whether one was needed."""
+        before, loses = self.copies + self.own, False
+        copies, own = list(filter(is_needed, self.copies)), list(self.own)
+        while len(own) > 1 and not is_needed(own[0]):
+            del own[0]
+        excess = sum(one.size for one in copies + own) - limit
+        while excess > 0 and (copies or len(own) > 1):
+            is_copy_older = len(own) < 2 or (copies and copies[0].start_us < own[0].start_us)
+            excess, loses = excess - (copies if is_copy_older else own).pop(0).size, True
+        self.copies, self.own = tuple(copies), tuple(own)
+        for segment in sorted(set(before).difference(copies, own)):
+            with suppress(OSError):  # The next start deletes it.
+                segment.path.unlink()
+        return loses
+
+    def remove(self) -> None:
+        """Delete all files."""
+        self.own = self.copies = ()
+        if self.folder is not None:
+            shutil.rmtree(self.folder, ignore_errors=True)
+
+
+def _read_header(path: Path) -> Segment:
+    with path.open("rb") as file:
+        frames = read_frames(file, 0, size := file.seek(0, 2))
+        (_, place, _), (_, _, body) = islice(frames, 2)
+    version, run, cluster, node, follows, entry, serial, time_us = unpack(place)
+    if version != FORMAT:
+        raise ValueError(f"{path} has format {version}")
+    start = Position(entry, serial)
+    return Segment(path, run, int(cluster, 16), node, follows, start, start, time_us, time_us, body, size)
+
+
+def _read_copy(path: Path) -> Segment:
+    return _read_header(path)._replace(run="", end=Position(int(path.stem), 0))
+
+
+def _with_end(segment: Segment, following: Segment | None) -> Segment:
+    """Find the end of a segment, and cut off what a crash has torn."""
+    following = following if following is not None and following.run == segment.run else None
+    if following is not None and not following.skips:
+        return segment._replace(end=following.start, end_us=following.start_us)
+    end, end_us, size = segment.start, segment.start_us, segment.body
+    with segment.path.open("r+b") as file:
+        with suppress(Error):
+            for commit in read_commits(file, size):
+                end, end_us, size = commit.position, commit.time_us, commit.end
+        if following is not None and following.follows != end.number:
+            raise ValueError(f"{segment.path} is incomplete")
+        file.truncate(size)
+    return segment._replace(end=end, end_us=end_us, size=size)
