@@ -77,7 +77,7 @@ class StoreContract:
             store.put("a", chunks, create=True)
             with store.open("a") as file:
                 digest = hashlib.file_digest(file, "sha1").digest()
-            assert tracemalloc.get_traced_memory()[1] < 6 * PART_BYTES
+            assert (peak := tracemalloc.get_traced_memory()[1]) < 6 * PART_BYTES, peak
         finally:
             tracemalloc.stop()
         assert digest == hashlib.sha1(b"".join(chunks)).digest()

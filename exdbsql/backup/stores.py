@@ -206,7 +206,7 @@ class _Bucket(Store):
         def write(data: bytes) -> None:
             nonlocal upload
             pending.extend(data)
-            if len(pending) >= PART_BYTES:
+            if len(pending) >= (BLOCK_BYTES if upload else PART_BYTES):
                 with self._errors(name):
                     upload = upload or self._library.open_writer(
                         self._client, name, buffer_size=PART_BYTES, max_concurrency=2
