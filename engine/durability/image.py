@@ -37,6 +37,7 @@ from exdbsql.engine.txn.write_set import key_from_wire
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.errors import OperationalError, ProtocolError
+from exdbsql.schema.model.system_tables import SLOTS
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.types.codec import pack, unpack
@@ -67,10 +68,13 @@ def image(
 
     With `by_column`, large tables are stored as :mod:`exdbsql.schema.types.column_batches` describes.
     Unless `saved` is None, the image refers to its tables on disk, and also to the tables with these ids.
+    Only an image of all kinds has the replication slots. The sections of a backup lack them.
     """
     database.exchange.complete_installation()
     transaction = database.begin(read_only=True)
-    stores = [store for store in database.stores() if store.kind in kinds]
+    stores = [
+        store for store in database.stores() if store.kind in kinds and (kinds == ALL or store.definition is not SLOTS)
+    ]
     numbered: list[_Numbered] = [
         (
             store,

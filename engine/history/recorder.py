@@ -30,6 +30,7 @@ from exdbsql.engine.log.redo import LoggedChanges, LoggedDatabase, Merge, dots_t
 from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
 from exdbsql.schema.errors import BusyError, Error
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.system_tables import SLOTS
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.threads.supervisor import Supervisor, Task
 from exdbsql.schema.types.codec import pack
@@ -44,7 +45,6 @@ FLUSH_S: Final = 0.05
 TRIM_S: Final = 1.0
 RETRY_S: Final = 5.0
 """A new run begins so long after a failure."""
-_SLOTS_ID: Final = -7
 _LARGE_BYTES: Final = 64 << 10
 """What a large commit counts as in the queue."""
 
@@ -233,7 +233,7 @@ class History:
         """Prepare for a commit before it is logged. Return the changes for `add`, or None if it is not recorded."""
         stamp, self.entry_stamp = self.entry_stamp, None
         is_entry, has_ddl = index > self._database.head[1], self._ddl is not NO_DDL
-        kept = [one for one in changes if not (one[0].definition.is_temporary or one[0].definition.id == _SLOTS_ID)]
+        kept = [one for one in changes if not (one[0].definition.is_temporary or one[0].definition.id == SLOTS.id)]
         if has_ddl and not is_entry:  # `defining` has announced it.
             return kept if self.announced else None
         self.announced = None

@@ -21,6 +21,7 @@ from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.disk_faults import halting
 from exdbsql.engine.txn.history_summary import HistorySummary
 from exdbsql.engine.txn.sequence_ledger import Ledger, ledger_from_wire
+from exdbsql.engine.txn.system.slots import follow_slots
 from exdbsql.schema.dictionary_wire import dictionary_from_wire
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -144,6 +145,7 @@ class SnapshotImport:
                 for index in store.functional_indexes:
                     index.created_at = self.position
             review_tables(database)
+            follow_slots(database)
         database.prune()
 
     def _publish_rows(self, committed: Iterable[PreparedCommit]) -> None:

@@ -105,6 +105,7 @@ class EngineState:
         deferrable_until: the version of the last DDL while any constraint was deferrable, or 0.
         rebuilt_at: the version of the last table rebuild, or 0.
         altered_at, own_ddl_at: in a cluster, the versions of the last DDL on a node-local table, and of this node's.
+        is_site: whether this is a hub_only node, which keeps no history for the cluster's slots.
         sends_keys: whether the cluster's feature level lets entries carry index keys and the origins of moved rows.
         rehearsals: the builds that wait for their commits, by key.
         recent: the changes committed while a SERIALIZABLE transaction was open.
@@ -175,7 +176,7 @@ class EngineState:
         self._old_snapshots = OldSnapshots(self.disk, self.snapshots)
         self.row_ids = RowIds()
         self.certification = CertificationHistory()
-        self.in_cluster = self.sends_keys = False
+        self.in_cluster = self.is_site = self.sends_keys = False
         self.installing: frozenset[StoredTable] = frozenset()
         self.advance_installation: Callable[[], object] = lambda: None
         self.late_dots = LateDots()

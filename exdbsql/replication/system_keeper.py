@@ -13,8 +13,9 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.system import commands, update_counts
 from exdbsql.engine.txn.system.transaction_ids import Assignment, current_ids, lost_id
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.replication.slot_keeper import SlotKeeper
 from exdbsql.schema.errors import ClusterError, Error
-from exdbsql.schema.model.system_tables import ASSIGNED_IDS, UPDATE_COUNTS
+from exdbsql.schema.model.system_tables import ASSIGNED_IDS, SLOTS, UPDATE_COUNTS
 from exdbsql.schema.threads.supervisor import Task
 from exdbsql.schema.types.codec import pack
 
@@ -41,6 +42,7 @@ class SystemKeeper:
         self._offline_since: dict[int, float] = {}
         self._sweep_above = FIRST_SWEEP
         self._task = Task("system-tables", self._poll, engine.supervisor)
+        self.slots = SlotKeeper(engine, replication, self._submit, self._can_submit)
         if replication is not None:
             replication.log.watch_ids = self._watch_ids
         self._watch_ids()
@@ -136,6 +138,8 @@ class SystemKeeper:
     def _watch_ids(self) -> None:
         if self._engine.tables_by_id[ASSIGNED_IDS.id].count():
             self._wake()
+        if self._engine.tables_by_id[SLOTS.id].count():
+            self.slots.task.start(OFFLINE_S)
 
     def _wake(self) -> None:
         self._task.start(_POLL_S)
@@ -152,3 +156,4 @@ class SystemKeeper:
     def close(self) -> None:
         """Stop the thread. The node must have left its cluster, so that no command waits."""
         self._task.stop()
+        self.slots.task.stop()

@@ -48,7 +48,13 @@ LARGE_OBJECT_FUNCTIONS: Final = frozenset(
 )
 """The functions through which SQL uses these two tables."""
 
+SLOTS: Final = _table(
+    -7, "exdb_slots", "memory", 1, name=TEXT, token=BYTEA, plugin=TEXT, database=TEXT, cluster=TEXT, node=BIGINT,
+    run=TEXT, is_temporary=BOOLEAN, confirmed=BIGINT, is_lost=BOOLEAN,
+)  # fmt: skip
+"""The replication slots (:class:`~exdbsql.engine.txn.system.slots.Slot`). Backups leave them out."""
+
 SYSTEM_TABLES: Final = {
     table.id: table
-    for table in (ASSIGNED_IDS, OUTCOMES, COUNTED_TABLES, UPDATE_COUNTS, LARGE_OBJECTS, LARGE_OBJECT_PAGES)
+    for table in (ASSIGNED_IDS, OUTCOMES, COUNTED_TABLES, UPDATE_COUNTS, LARGE_OBJECTS, LARGE_OBJECT_PAGES, SLOTS)
 }
