@@ -93,6 +93,7 @@ class History:
         self.writer = Writer(self._database, self.files)
         self._readers: dict[str, Callable[[Segment], bool] | None] = {}
         self._ddl = NO_DDL
+        self._replayed_head: list[Any] = []
         self._sequences: dict[int, int] = {}
         self._moved_since_entry: dict[int, int] = {}
         self._logged_serial = self._checkpoint_items = 0
@@ -105,26 +106,27 @@ class History:
     def retain(self, name: str, needs: Callable[[Segment], bool]) -> None:
         """Register a reader, and record from now on. Another thread calls `needs`, which must not wait."""
         self._readers[name] = needs
-        self._follow_readers()
+        self.review()
 
     def release(self, name: str) -> None:
         """Remove a reader. The history ends with the last one."""
         self._readers.pop(name, None)
-        self._follow_readers()
+        self.review()
 
     def ready(self) -> None:
         """Note that the readers of an opened database have registered. The caller holds no lock."""
         with self._database.commit_lock:
             self._is_ready = True
-            self._follow_readers()
+            self.review()
 
-    def _follow_readers(self) -> None:
+    def review(self) -> None:
+        """Begin or end a run, if the readers, a failure or another cluster call for that."""
         if self._is_recovering:
             return
         if self._readers and not self.is_recording:
             self._begin_run()
         elif self._readers:
-            self._review()
+            self._replace_ended_run()
         elif self._is_ready and self.place.run:
             self.is_recording = False
             self._begin_segment(self.place._replace(run=""))
@@ -135,7 +137,7 @@ class History:
         Raises:
             BusyError: after a restart, the node has yet to apply some recorded entries again.
         """
-        self._follow_readers()
+        self.review()
         if self.is_recording and self._database.head[1] < self.place.position.entry:
             raise BusyError("the node is still catching up with its cluster", retryable=True)
         self._sequences = {}  # A backup has exact positions, which may differ from the recorded ones.
@@ -169,7 +171,7 @@ class History:
     def restart(self) -> None:
         """Begin a new run, because tables change outside any commit."""
         self.is_recording = False
-        self._follow_readers()
+        self.review()
 
     def skip_to(self, index: int) -> None:
         """Call this before the rows of the snapshot at a log index are published."""
@@ -186,7 +188,7 @@ class History:
     def _now(self) -> int:
         return max(self.place.time_us, self._database.clock_us())
 
-    def _review(self) -> None:
+    def _replace_ended_run(self) -> None:
         writer, place = self.writer, self.place
         may_retry = writer.has_failed(place.run) and monotonic() > writer.failed_at + RETRY_S and not writer.is_full
         if (may_retry or self.missed or self._cluster() != place.cluster) and not self._is_recovering:
@@ -221,7 +223,7 @@ class History:
         """Add DDL to the commit that the block publishes. With a `role`, announce it as a node-local commit."""
         try:
             if self.is_recording:
-                self._review()
+                self._replace_ended_run()
                 self._ddl = ddl()
                 if role is not None:
                     self.announce_local(role)
@@ -229,7 +231,9 @@ class History:
         finally:
             self._ddl = NO_DDL
 
-    def announce(self, changes: LoggedChanges, index: int, has_merges: bool, role: str) -> "LoggedChanges | None":
+    def announce(
+        self, changes: LoggedChanges, index: int, dots: Sequence[StoreDots], has_merges: bool, role: str
+    ) -> "LoggedChanges | None":
         """Prepare for a commit before it is logged. Return the changes for `add`, or None if it is not recorded."""
         stamp, self.entry_stamp = self.entry_stamp, None
         is_entry, has_ddl = index > self._database.head[1], self._ddl is not NO_DDL
@@ -242,10 +246,14 @@ class History:
         if self._awaits_snapshot:
             kept, is_entry, self._awaits_snapshot = [one for one in kept if one[0].kind is not REPLICATED], False, False
         elif not has_ddl:
-            self._review()
+            self._replace_ended_run()
         if not (kept or has_merges or has_ddl or (self.logged_stamp and not is_entry)):
             return None
         if not is_entry:
+            if self._replayed_head and not self.logged_stamp and index == self.place.position.entry:
+                # Recovery has given new dots to the node-local rows of the entry. This record restores the first ones.
+                self._replayed_head[-1] = pack([dots_to_wire(self._database, dots), ()])
+            self._replayed_head = []
             return kept if self.announce_local(role) else None
         run, cluster, (entry, serial), time_us = self.place
         if index <= entry:  # It was recorded before a restart.
@@ -286,6 +294,7 @@ class History:
             if not writer.has_failed(mark.run):
                 versions = pack([dots_to_wire(self._database, dots), merges_to_wire(merges)]) if dots or merges else b""
                 head = [[*mark.position], is_entry, mark.time_us, role, self._moved_sequences(is_entry), versions]
+                self._replayed_head = head if self._is_recovering and is_entry and dots else []
                 writer.put(self._item(mark, head, changes, incoming))
         except Exception as problem:  # noqa: BLE001 - rule 1
             writer.fail(mark.run, problem)
@@ -294,7 +303,7 @@ class History:
 
     def _item(self, mark: Mark, head: list[Any], changes: LoggedChanges, incoming: Sequence[TableChanges]) -> Item:
         database = self._database
-        if self._ddl is NO_DDL and not incoming and (frame := small_commit(head, changes)):
+        if self._ddl is NO_DDL and not (incoming or self._replayed_head) and (frame := small_commit(head, changes)):
             return Item(mark, database.dictionary, (frame,), len(frame))
         tables, reader = incoming or [frozen(*one) for one in changes], database.begin(read_only=True)
         frames = large_commit(head, self._ddl, tables, reader.snapshot)
@@ -379,7 +388,7 @@ class History:
                 with self._database.commit_lock:
                     if is_abandoned and self._readers.get(ARCHIVE) is None:
                         self._readers.pop(ARCHIVE, None)
-                    self._follow_readers()
+                    self.review()
         return FLUSH_S if self.is_recording else None
 
     def trim(self) -> bool:

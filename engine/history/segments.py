@@ -3,7 +3,7 @@
 ::
 
     000000000007.segment    two HEADER frames, with its place and with the definitions there, and then commits
-    000000004711.copy       a segment of another node, which has the replicated commits up to that log index
+    000000004711-90.copy    a segment of another node, which has the replicated commits after index 90 up to 4711
     archived                if it exists, the history continues while the database is opened without its archive
 """
 
@@ -186,7 +186,7 @@ def _read_header(path: Path) -> Segment:
 
 
 def _read_copy(path: Path) -> Segment:
-    return _read_header(path)._replace(run="", end=Position(int(path.stem), 0))
+    return _read_header(path)._replace(run="", end=Position(int(path.stem.partition("-")[0]), 0))
 
 
 def _with_end(segment: Segment, following: Segment | None) -> Segment:

@@ -315,7 +315,7 @@ class EngineState:
         recorded = None
         if self.history.is_recording:
             role = "" if committer is None else committer.given_values.session_user
-            recorded = self.history.announce(changes, position, bool(merges), role)
+            recorded = self.history.announce(changes, position, dots, bool(merges), role)
         try:
             if self.redo is not None and not is_written:
                 is_written = self.redo.rows(changes, position, dots, merges)

@@ -53,6 +53,7 @@ from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.replication import commit_ids, early_data, large_rows
 from exdbsql.replication.detachment import Detachment, KeptTables
 from exdbsql.replication.discarded_rows import DiscardedRows, report_losses, saved_scripts
+from exdbsql.replication.history_copies import HistoryCopies
 from exdbsql.replication.in_doubt_reads import reads_to_wire
 from exdbsql.replication.in_doubt_recovery import InDoubtRecovery
 from exdbsql.replication.logged_sequences import LoggedSequences
@@ -162,7 +163,8 @@ class Replication:
         self.log.broker.relay = self._relay_notifications
         self._part_prefix = early_data.new_token_prefix(node_id)
         self._builds = BuildService(engine, self.log, self.log.backup_marks)
-        self.sql_addresses = SqlAddresses(self._builds)
+        self.history_copies = HistoryCopies(engine, lambda: self.node, self._builds)
+        self.sql_addresses = SqlAddresses(self.history_copies)
         self._ranges: RangeKeeper | None = None
         engine.sequence_log = LoggedSequences(self.ask)
         engine.expects_staged = self.log.has_stages
@@ -836,6 +838,7 @@ class Replication:
         if self._ranges is not None:
             self._ranges.close()
         self._builds.close()
+        self.history_copies.close()
         for token in list(self._prepared):
             prepared = self._prepared.pop(token, None)
             if prepared is not None:

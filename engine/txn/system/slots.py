@@ -68,9 +68,9 @@ def find_slot(database: EngineState, name: str) -> Slot | None:
     return None if row is None else Slot._make(row)
 
 
-def oldest_needed(database: EngineState) -> int | None:
-    """The log index after which this node needs the history for the cluster's slots, if it does."""
-    return min((one.confirmed for one in all_slots(database) if one.is_kept_by(database) and not one.run), default=None)
+def needed_indexes(database: EngineState) -> set[int]:
+    """The log indexes after which this node needs the history for the cluster's slots."""
+    return {one.confirmed for one in all_slots(database) if one.is_kept_by(database) and not one.run}
 
 
 def follow_slots(database: EngineState) -> None:
