@@ -20,6 +20,7 @@ _TABLE_FORMS: Final[dict[str, Callable[[Table], bool]]] = {
     "a bpchar column that keeps its padding": lambda table: any(one.keeps_padding for one in table.columns),
 }
 """The test for each newer form of a table, by its name in messages."""
+_PARTS: Final = {"publications": "a publication", "replica_identities": "a replica identity"}
 
 
 def level_4_forms(catalog: PrivateCatalog) -> list[str]:
@@ -31,6 +32,7 @@ def level_4_forms(catalog: PrivateCatalog) -> list[str]:
     if catalog.dictionary.access.admissions:
         forms.append("a confined site")
     for part, _, _, new in changed_entries(parts_of(catalog.base), parts_of(catalog.dictionary)):
+        forms += [_PARTS[part]] if part in _PARTS else []
         forms += [form for one in (texts_of(part, new) if new else ()) for form in _text_forms(one.text)]
     return forms
 
@@ -39,6 +41,8 @@ def _text_forms(text: str) -> Iterator[str]:
     for node in (node for _, tree in trees(text) for node in walk(tree)):
         if isinstance(node, nodes.Call) and node.overload:
             yield f"an overload that would take over a stored call of {bare_name(node.name)}"
+        elif isinstance(node, nodes.Call) and node.name == "pg_get_publication_tables":
+            yield f"the function {node.name}"
         elif isinstance(node, nodes.Statement | nodes.Join):
             names = list(_table_names(node))
             if len(set(names)) < len(names):

@@ -20,6 +20,7 @@ from exdbsql.engine.compat.level_1 import (
     texts,
 )
 from exdbsql.engine.ddl.alterations import conversion_style
+from exdbsql.schema.ddl.parser import read_ddl
 from exdbsql.schema.versioning.overrides import Overrides, register_fallback
 
 MODULES: Final = (
@@ -50,5 +51,9 @@ STARTUP_RULES: Final = Overrides(
 """The rules of level 1 for a start-up script, which converts its rows under its own settings."""
 STARTUP_SPELLINGS: Final = STARTUP.overrides()
 """They apply to every start-up schema, with or without the rules of level 1."""
+PUBLISHER_SPELLINGS: Final = Overrides(
+    {one: old for one, old in STARTUP_SPELLINGS.functions.items() if one is not read_ddl}
+)
+"""No release loaded a start-up schema that creates a publication, so there REPLICA IDENTITY can take effect."""
 
 register_fallback(LEVEL_1_RULES)

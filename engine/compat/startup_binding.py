@@ -11,7 +11,9 @@ from exdbsql.schema.bound.changes import Changes
 from exdbsql.schema.bound.refs import Ref
 from exdbsql.schema.changes.alter_changes import with_typed_constants
 from exdbsql.schema.changes.composite_changes import require_no_constructors
+from exdbsql.schema.changes.replica_identity import ignoring_identities
 from exdbsql.schema.changes.routine_changes import with_former_calls
+from exdbsql.schema.ddl.parser import read_ddl
 from exdbsql.schema.ddl.resolution import is_contested
 from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.model.dictionary import Dictionary
@@ -21,6 +23,11 @@ from exdbsql.schema.model.table import View
 from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType
+
+
+@STARTUP.replaces(read_ddl)
+def _ignored_identity(current: AnyFunction, reader: object) -> object:
+    return ignoring_identities(current(reader))
 
 
 @STARTUP.replaces(is_contested)

@@ -13,6 +13,7 @@ from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, SetFiri
 from exdbsql.schema.model.ddl_statements import (
     AlterIndex,
     AlterPolicy,
+    AlterPublication,
     AlterTable,
     AlterTrigger,
     CreateIndex,
@@ -73,6 +74,8 @@ def named_locks(dictionary: Dictionary, statement: DdlStatement) -> dict[int, in
             names, mode = [name], modes.ACCESS_EXCLUSIVE_LOCK
         case CreatePolicy() | AlterPolicy() | DropPolicy():
             names, mode = [statement.relation], modes.ACCESS_EXCLUSIVE_LOCK
+        case AlterPublication():
+            names, mode = [one.name for one in statement.tables], modes.SHARE_UPDATE_EXCLUSIVE_LOCK
         case DropTable():
             names, mode = list(statement.names), modes.ACCESS_EXCLUSIVE_LOCK
         case DropIndex():

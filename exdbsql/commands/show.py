@@ -42,6 +42,7 @@ from exdbsql.schema.model.printer import (
     create_table_sql,
     sequence_owner_sql,
 )
+from exdbsql.schema.model.publication_printer import identity_sql
 from exdbsql.schema.model.table import Table
 
 
@@ -208,6 +209,7 @@ def _create_table(dictionary: Dictionary, name: str) -> str:
             *[f"{create_sequence_sql(s)};" for s in apart],
             create_table_sql(table, dictionary.indexes_of(name), owned),
             *attachment_sql(table),
+            *identity_sql(dictionary, name),
             *[f"{sequence_owner_sql(s)};" for s in apart],
             *[f"{sql};" for sql in row_security_sql(name, security_of(dictionary, name))],
             *[f"{comment};" for comment in comments],

@@ -19,7 +19,7 @@ from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.common.interface import IDLE
 from exdbsql.database.database import Database
 from exdbsql.database.script_reader import ScriptReader
-from exdbsql.engine.compat.rules import STARTUP_RULES, STARTUP_SPELLINGS
+from exdbsql.engine.compat.rules import PUBLISHER_SPELLINGS, STARTUP_RULES, STARTUP_SPELLINGS
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.alterations import check_expressions, single_steps
 from exdbsql.engine.disk.binding import require_rocksdb
@@ -50,6 +50,7 @@ _IGNORED_COMMAND: Final = re.compile(
 )
 _CONNECT: Final = re.compile(r"\\(c|connect)\b")
 _DATABASE_STATEMENTS: Final = frozenset((verb, "DATABASE") for verb in ("CREATE", "DROP", "ALTER"))
+_PUBLISHING: Final = re.compile(r"\bpublication\b|replica\s+identity", re.IGNORECASE)
 _COPY_LINE: Final = re.compile(r", line (\d+)")
 
 
@@ -81,6 +82,13 @@ def _definitions(dictionary: Dictionary) -> dict[str, Any]:
 def load_startup_schema(source: str | Path) -> Dictionary:
     """Read a start-up schema from a file or a text. Errors carry the file, line and column."""
     with schema_text(source) as text, hiding_passwords(), running_startup_schema(STARTUP_SPELLINGS):
+        statements = iter(ScriptReader(text).next_statement, None) if _PUBLISHING.search(text) else ()
+        starts = {first_keywords(one.text) for one in statements if _PUBLISHING.search(one.text)}
+        if ("CREATE", "PUBLICATION") in starts:
+            with running_startup_schema(PUBLISHER_SPELLINGS):
+                return _load(text, source, None)
+        if ("ALTER", "TABLE") in starts:
+            log.warning("start-up schema: REPLICA IDENTITY has no effect, because the schema creates no publication")
         # A schema that feature level 1 accepts must give the same definitions as in all earlier releases.
         with suppress(Error):
             return _load(text, source, STARTUP_RULES)

@@ -57,6 +57,7 @@ class Binder(NamedTuple):
     is_member: Callable[[Manifest, str, Sequence[str] | None], bool]
     partition_key_types: Callable[[Dictionary, Table], list[SqlType]]
     check_partition_key: Callable[[Dictionary, Table], None]
+    check_row_filter: Callable[[Dictionary, Table, str], None]
 
 
 _binder: Binder | None = None

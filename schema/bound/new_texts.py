@@ -57,6 +57,8 @@ def with_new_texts(statement: ddl.DdlStatement, known: Dictionary, rewrite: Rewr
             return replace(statement, routine=texts.entry("routines", (routine,))[0])
         case ddl.CreateTrigger(trigger):
             return replace(statement, trigger=texts.entry("triggers", (trigger,))[0])
+        case ddl.AlterPublication():
+            return replace(statement, tables=texts.entry("published_tables", statement.tables))
         case ddl.CreatePolicy(clauses=clauses) | ddl.AlterPolicy(clauses=clauses):
             policy = Policy(statement.name, statement.relation)
             using, check = (texts.text(one, "policy", policy) for one in (clauses.using, clauses.check))

@@ -36,6 +36,7 @@ from exdbsql.schema.changes.ownership import authorize_ddl, renames_relation, wi
 from exdbsql.schema.changes.partition_statements import partition_steps, with_followed_partitions
 from exdbsql.schema.changes.policy_changes import POLICY_CHANGES
 from exdbsql.schema.changes.privilege_changes import change_access
+from exdbsql.schema.changes.publication_changes import PUBLICATION_CHANGES
 from exdbsql.schema.changes.range_changes import with_multiranges, without_constructors
 from exdbsql.schema.changes.schema_objects import OBJECT_CHANGES
 from exdbsql.schema.changes.statistics_changes import with_current_statistics
@@ -119,7 +120,7 @@ def apply_ddl(dictionary: Dictionary, stmt: DdlStatement) -> Dictionary:
 def _applied(dictionary: Dictionary, stmt: DdlStatement) -> Dictionary:
     if isinstance(stmt, AccessChange):
         return change_access(dictionary, stmt)[0]
-    for changes in (NAMESPACE_CHANGES, OBJECT_CHANGES, EXTENSION_CHANGES):
+    for changes in (NAMESPACE_CHANGES, OBJECT_CHANGES, EXTENSION_CHANGES, PUBLICATION_CHANGES):
         if type(stmt) in changes:
             return changes[type(stmt)](dictionary, stmt)
     if isinstance(stmt, CreateTableLike):

@@ -1,4 +1,4 @@
-"""Updates the names that routines, triggers, policies and range types have outside their texts."""
+"""Updates the names that routines, triggers, policies, publications and range types have outside their texts."""
 
 from dataclasses import replace
 from typing import Any, cast
@@ -6,6 +6,7 @@ from typing import Any, cast
 from exdbsql.schema.bound.changes import Changes
 from exdbsql.schema.bound.refs import Ref
 from exdbsql.schema.changes.composite_changes import refreshed
+from exdbsql.schema.changes.publication_entries import followed_entries
 from exdbsql.schema.changes.routine_entries import with_routines
 from exdbsql.schema.changes.uses import entries_with, terms_for
 from exdbsql.schema.model.dictionary import Dictionary
@@ -22,6 +23,7 @@ def with_declarations(before: Dictionary, made: Dictionary, changes: Changes) ->
     values: dict[Entry, Any] = {
         (part, name): None for part in ("triggers", "policies") for name in gone if name in getattr(made, part)
     }
+    values |= followed_entries(made, changes)
     routines: dict[Routine, Routine] = {}
     for part, key, value in entries_with(before, *(term for ref in changes.renamed for term in terms_for(ref))):
         if part == "routines":

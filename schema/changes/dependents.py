@@ -38,6 +38,7 @@ _USED_BY: Final = {
     "body": "by a function or procedure",
     "condition": "in a trigger definition",
     "policy": "in a policy definition",
+    "filter": "by a publication WHERE clause",
 }
 
 
@@ -68,6 +69,9 @@ def with_changes_followed(before: Dictionary, made: Dictionary, changes: Changes
     for ref in sorted(changes.dropped | changes.retyped):
         listing = (one for one in after.triggers.get(ref.name, ()) if ref.member in one.columns)
         uses.setdefault(ref, []).extend(Use(one, "condition") for one in listing)
+        uses[ref] += (
+            Use(one, "filter") for one in after.published_tables.get(ref.name, ()) if ref.member in one.columns
+        )
     _require_same_types(before, changes, uses)
     after = without_lost(before, after, changes, {ref: uses[ref] for ref in changes.dropped})
     after = reprinted(before, after, changes, {one: texts[one][0] for one in bound}, bound)

@@ -8,7 +8,7 @@ from exdbsql.schema.changes.object_changes import create_view
 from exdbsql.schema.changes.table_changes import create_table, drop_tables
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.changed_objects import changed_tables
-from exdbsql.schema.model.ddl_actions import RenameColumn, RenameTable, StorageSetting
+from exdbsql.schema.model.ddl_actions import RenameColumn, RenameTable, SetReplicaIdentity, StorageSetting
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.object_errors import wrong_kind
 from exdbsql.schema.model.table import View
@@ -55,7 +55,7 @@ def require_applicable(dictionary: Dictionary, statement: ddl.DdlStatement) -> N
             raise wrong_kind(name, "a table", "Use DROP MATERIALIZED VIEW to remove a materialized view.")
     if isinstance(statement, ddl.AlterTable) and (table := dictionary.tables.get(statement.name)) and table.query:
         for action in statement.actions:
-            if not isinstance(action, (RenameTable, RenameColumn, StorageSetting)):
+            if not isinstance(action, (RenameTable, RenameColumn, SetReplicaIdentity, StorageSetting)):
                 raise wrong_kind(table.name, "a table", "The query defines the columns of a materialized view.")
 
 

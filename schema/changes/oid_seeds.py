@@ -56,7 +56,7 @@ def _listed(listed: _Lister, dictionary: Dictionary, entries: list[tuple[str, An
 def _objects(_: Oids, part: str, key: Any, value: Any) -> _Objects:
     for name in relations_of(part, key, value):
         yield SeedKey("class", "", name), (*split_name(name)[1:], 0)
-    if part in ("types", "databases", "collations", "statistics"):
+    if part in ("types", "databases", "collations", "statistics", "publications"):
         yield SeedKey(part if part == "statistics" else part[:-1], "", key), (*split_name(key)[1:], 0)
     if part == "routines":
         yield from ((SeedKey("routine", "", one.key.name), (*split_name(key)[1:], at)) for at, one in enumerate(value))

@@ -61,7 +61,12 @@ def members_of(dictionary: Dictionary, schemas: Iterable[str]) -> list[ObjectKey
 def authorize_ddl(dictionary: Dictionary, statement: ddl.DdlStatement, *, may_add_relations: bool = False) -> None:
     """Raise 42501 unless the statement's role may execute it. Objects that do not exist are left to the statement."""
     if isinstance(
-        statement, ddl.RoutineStatement | ddl.TriggerStatement | ddl.ExtensionStatement | ddl.ObjectStatement
+        statement,
+        ddl.RoutineStatement
+        | ddl.TriggerStatement
+        | ddl.ExtensionStatement
+        | ddl.ObjectStatement
+        | ddl.AlterPublication,
     ):
         return  # They check their own privileges.
     access, user = dictionary.access, statement.role

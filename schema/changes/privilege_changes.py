@@ -9,6 +9,7 @@ from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
 from exdbsql.schema.changes.policy_entries import with_policy_roles
+from exdbsql.schema.changes.publication_changes import require_fitting_owner
 from exdbsql.schema.changes.role_changes import RoleChanges, with_role_replaced
 from exdbsql.schema.changes.routine_drops import without_owned_routines
 from exdbsql.schema.changes.routine_entries import routines_in
@@ -273,8 +274,10 @@ class _Changes(RoleChanges):
 
     def _transfer(self, key: ObjectKey, owner: str) -> None:
         if not self.access.is_superuser(self.user) and key.kind != LARGE_OBJECT:
-            container = {"database": key, "schema": database_key(key.name)}.get(key.kind, schema_key(key.name))
-            self.access.require(owner, container, "CREATE")
+            container = database_key(key.name) if key.kind in ("schema", "publication") else schema_key(key.name)
+            self.access.require(owner, key if key.kind == "database" else container, "CREATE")
+            if key.kind == "publication":
+                require_fitting_owner(self.dictionary, key.name, owner)
         keys = [key]
         if key.kind == "table":
             keys += [ObjectKey("sequence", sequence.name) for sequence in self.dictionary.sequences_of(key.name)]

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
 from exdbsql.schema.changes.policy_entries import with_policy
+from exdbsql.schema.changes.publication_entries import with_member
 from exdbsql.schema.changes.routine_entries import current, with_routines, with_triggers
 from exdbsql.schema.changes.uses import Use, all_uses, dependency_lines, uses_of, views_reading
 from exdbsql.schema.model import ddl_statements as ddl
@@ -69,6 +70,8 @@ def without_uses(dictionary: Dictionary, uses: Iterable[Use]) -> Dictionary:
             dictionary = without_routines(dictionary, [owner], cascade=True)
         elif isinstance(owner, Policy):
             dictionary = with_policy(dictionary, owner, None)
+        elif use.place == "filter":
+            dictionary = with_member(dictionary, "published_tables", owner, None)
         elif isinstance(owner, Trigger):
             others = [one for one in dictionary.triggers.get(owner.relation, ()) if one.name != owner.name]
             dictionary = with_triggers(dictionary, owner.relation, others)

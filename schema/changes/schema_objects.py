@@ -1,4 +1,4 @@
-"""Applies CREATE, ALTER, COMMENT and DROP for collations and statistics objects. Each function checks its privileges."""
+"""Applies CREATE, ALTER, COMMENT and DROP for collations, statistics objects and publications, and checks privileges."""
 
 from collections.abc import Callable, Mapping
 from typing import Any, Final
@@ -6,14 +6,15 @@ from typing import Any, Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes import collation_changes
 from exdbsql.schema.changes.ownership import require_schema
+from exdbsql.schema.changes.publication_entries import with_members_moved
 from exdbsql.schema.changes.statistics_changes import check_statistics
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, schema_of, split_name, stored_name
 from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access import SUPERUSER, ObjectKey, initial_acl, schema_key
+from exdbsql.schema.model.access import SUPERUSER, ObjectKey, database_key, initial_acl, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import value_of, with_entries
-from exdbsql.schema.model.schema_objects import PARTS, Collation
+from exdbsql.schema.model.schema_objects import PARTS, Collation, ExtendedStatistics
 from exdbsql.schema.types.collations import is_collation
 
 
@@ -32,7 +33,8 @@ def object_key(dictionary: Dictionary, kind: str, name: str) -> ObjectKey:
 def _require_new(dictionary: Dictionary, kind: str, name: str, role: str) -> None:
     if is_temporary_name(name):
         raise NotSupportedError(f"{described_object(kind, name)} is not supported in a temporary schema")
-    dictionary.access.require(role, require_schema(dictionary, schema_of(name)), "CREATE")
+    container = database_key(name) if kind == "publication" else require_schema(dictionary, schema_of(name))
+    dictionary.access.require(role, container, "CREATE")
     if value_of(dictionary, PARTS[kind], name) is not None:
         raise ProgrammingError(f"{described_object(kind, name)} already exists", sqlstate=sqlstate.DUPLICATE_OBJECT)
     if kind == "collation" and is_collation(bare_name(name)):
@@ -46,7 +48,7 @@ def _create(dictionary: Dictionary, statement: ddl.CreateObject) -> Dictionary:
     _require_new(dictionary, kind, made.name, role)
     if isinstance(made, Collation):
         made = made if made.provider else collation_changes.copied(dictionary, made.locale, made.name)
-    else:
+    elif isinstance(made, ExtendedStatistics):
         check_statistics(dictionary, made, role)
     acl = None if role == SUPERUSER else initial_acl(kind, role)
     entries = {(PARTS[kind], made.name): made, ("objects", ObjectKey(kind, made.name)): acl}
@@ -74,6 +76,8 @@ def _renamed(dictionary: Dictionary, kind: str, name: str, new_name: str) -> Dic
         ("objects", ObjectKey(kind, new_name)): dictionary.access.objects.get(key),
     }
     made = dictionary.changed(**with_entries(dictionary, entries))
+    if kind == "publication":
+        return with_members_moved(made, name, new_name)
     return collation_changes.with_renamed_uses(dictionary, made, name, new_name) if kind == "collation" else made
 
 
@@ -97,6 +101,8 @@ def _drop(dictionary: Dictionary, statement: ddl.DropObject) -> Dictionary:
             access.require_owner(statement.role, key)
         if kind == "collation":
             made = collation_changes.without_users(made, name, cascade=statement.cascade)
+        elif kind == "publication":
+            made = with_members_moved(made, name, None)
         made = made.changed(**with_entries(made, {(PARTS[kind], name): None, ("objects", key): None}))
     return made
 

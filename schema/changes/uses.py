@@ -55,6 +55,8 @@ def described(dictionary: Dictionary, use: Use) -> str:
         return owner.description
     if isinstance(owner, Policy):
         return str(owner)
+    if place == "filter":
+        return f"publication of table {owner.name} in publication {owner.publication}"
     if isinstance(owner, Trigger):
         return f"trigger {owner.name} on {dictionary.kind_of_relation(owner.relation).lower()} {owner.relation}"
     return {

@@ -16,6 +16,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.credentials.passwords import make_verifier, parse_verifier
 from exdbsql.schema.ddl.names import read_cascade, read_column_names, read_if_exists, read_relation_name
 from exdbsql.schema.ddl.namespaces import read_setting_value
+from exdbsql.schema.ddl.publications import read_publication_name
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.ddl.routine_names import ROUTINE_KINDS, read_routine_name
 from exdbsql.schema.errors import ProgrammingError
@@ -311,6 +312,8 @@ class AccessParser:
         return kind, ()
 
     def _name(self, kind: str) -> str:
+        if kind == "publication":
+            return read_publication_name(self._reader)
         if kind in PARTS:
             return self._reader.entry_name(PARTS[kind])
         if kind == "database":

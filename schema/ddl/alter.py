@@ -15,6 +15,7 @@ from exdbsql.schema.ddl.foreign_keys import read_timing
 from exdbsql.schema.ddl.names import read_cascade, read_if_exists, read_if_not_exists, read_table_name
 from exdbsql.schema.ddl.partitions import read_partition_action
 from exdbsql.schema.ddl.policies import read_row_security
+from exdbsql.schema.ddl.publications import read_replica_identity
 from exdbsql.schema.ddl.sequences import read_identity_changes, read_identity_kind, read_sequence_options
 from exdbsql.schema.ddl.storage import accept_column_setting, read_collation, read_table_setting
 from exdbsql.schema.ddl.table import constraints_of, read_column
@@ -103,6 +104,8 @@ def _read_action(reader: UtilityReader, table: str) -> AlterAction:
         return firing
     if switch := read_row_security(reader):
         return switch
+    if reader.accept("replica", "identity"):
+        return read_replica_identity(reader)
     if setting := read_table_setting(reader):
         return setting
     if token is None:

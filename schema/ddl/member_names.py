@@ -48,7 +48,7 @@ def _action(table: str, action: Any) -> Any:
             return _placed(table, _placed(table, action), "index")
         case actions.RenameConstraint():
             return _placed(table, _placed(table, action), "new_name")
-        case actions.StorageSetting():
+        case actions.StorageSetting() | actions.SetReplicaIdentity():
             return _placed(table, action, "index")
     return action
 

@@ -22,6 +22,7 @@ from exdbsql.schema.ddl.member_names import with_member_names
 from exdbsql.schema.ddl.names import read_dropped, read_if_exists, read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.namespaces import read_namespace_statement
 from exdbsql.schema.ddl.policies import read_policy_statement
+from exdbsql.schema.ddl.publications import read_publication_statement
 from exdbsql.schema.ddl.routines import read_routine_statement
 from exdbsql.schema.ddl.schema_objects import read_object_statement
 from exdbsql.schema.ddl.script_types import ScriptTypes
@@ -122,7 +123,9 @@ def read_ddl(reader: UtilityReader) -> DdlStatement:
         raise reader.error(hint="Only CREATE TABLE, DROP TABLE and other DDL statements are allowed here.")
     if found := read_routine_statement(reader) or read_trigger_statement(reader) or read_namespace_statement(reader):
         return found
-    if found := read_policy_statement(reader) or read_object_statement(reader) or read_extension_statement(reader):
+    if found := read_policy_statement(reader) or read_publication_statement(reader):
+        return found
+    if found := read_object_statement(reader) or read_extension_statement(reader):
         return found
     if (found := read_materialized_view_statement(reader)) is not None:
         return with_member_names(found)

@@ -40,7 +40,7 @@ _CODE_KINDS: Final = ("function", "procedure", "routine", "aggregate", "operator
 _KINDS: Final = (
     *("table", "view", "sequence", "index", "type", "domain", "schema", "database", "column", "constraint"),
     *_CODE_KINDS,
-    *("extension", "collation", "statistics"),
+    *("extension", "collation", "statistics", "publication"),
 )
 
 
@@ -58,6 +58,7 @@ class ResolvingReader(UtilityReader):
             "index",
             "constraint",
             "statistics",
+            "publication",
             *_CODE_KINDS,
         )
         self._is_temporary = bool(self.kind) and not {"temp", "temporary"}.isdisjoint(words[: words.index(self.kind)])
@@ -213,9 +214,14 @@ class ResolvingReader(UtilityReader):
             raise ProgrammingError(message, sqlstate=INVALID_TABLE_DEFINITION)
         return temporary_name(parts[-1])
 
-    def schema_name(self) -> str:
+    def current_schema(self) -> str:
+        token, stored = self.take(), schema_of(self._names.new(("-",)))
+        self.replacements[token.start, token.end] = f" {quote_name(stored)} "
+        return stored
+
+    def schema_name(self, what: str = "a schema name") -> str:
         """Consume the name of a schema of the session's database."""
-        start, name = self.start, super().schema_name()
+        start, name = self.start, super().schema_name(what)
         stored = stored_schema(self._names.path.database, bare_name(name))
         self.note_name(stored, (name,), start, self.end)
         return stored

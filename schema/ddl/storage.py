@@ -27,11 +27,12 @@ _PARAMETERS: Final = (
 
 def read_parameters(reader: UtilityReader, *, any_name: bool = False, further: tuple[str, ...] = ()) -> dict[str, str]:
     """Consume ``(name [= value], ...)``. Without `any_name`, an unknown name raises ProgrammingError 22023."""
-    found = reader.in_parentheses(lambda _: _read_parameter(reader, any_name, further))
+    found = reader.in_parentheses(lambda _: read_parameter(reader, any_name, further))
     return dict(found)
 
 
-def _read_parameter(reader: UtilityReader, any_name: bool, further: tuple[str, ...]) -> tuple[str, str]:
+def read_parameter(reader: UtilityReader, any_name: bool, further: tuple[str, ...]) -> tuple[str, str]:
+    """Consume one item of `read_parameters`."""
     token = reader.token()
     name = reader.name("a storage parameter")
     if name == "toast" and reader.accept("."):
@@ -174,7 +175,7 @@ def accept_column_setting(reader: UtilityReader) -> bool:
 
 def read_table_setting(reader: UtilityReader) -> StorageSetting | None:
     """Consume an optional storage action of ALTER TABLE."""
-    if reader.accept("cluster", "on") or reader.accept("replica", "identity", "using", "index"):
+    if reader.accept("cluster", "on"):
         return StorageSetting(index=reader.name("an index name"))
     if reader.peek() == "(":
         if reader.accept("set"):
@@ -189,9 +190,6 @@ def read_table_setting(reader: UtilityReader) -> StorageSetting | None:
                 on_error="abort" if "on_error" in names else None,
                 counters=() if "counters" in names else None,
             )
-    fixed = (
-        "set logged", "set unlogged", "set without cluster", "set without oids", "set access method heap",
-        "replica identity default", "replica identity full", "replica identity nothing",
-    )  # fmt: skip
+    fixed = "set logged", "set unlogged", "set without cluster", "set without oids", "set access method heap"
     found = any(reader.accept(*words.split()) for words in fixed)
     return StorageSetting() if found or accept_tablespace(reader, "set") else None

@@ -9,7 +9,7 @@ from exdbsql.schema.types.utility_reader import UtilityReader
 
 _SUPPORTED: Final = (
     *("table", "index", "view", "sequence", "type", "temporary", "schema", "database"),
-    *("function", "procedure", "aggregate", "trigger", "policy", "extension"),
+    *("function", "procedure", "aggregate", "trigger", "policy", "extension", "publication"),
 )
 _OTHERS: Final = (
     "access method", "default privileges", "event trigger", "foreign data wrapper",

@@ -210,6 +210,14 @@ class SetRowSecurity:
 
 
 @lazy_dataclass(frozen=True)
+class SetReplicaIdentity:
+    """``REPLICA IDENTITY``, with the fields of `ReplicaIdentity`."""
+
+    kind: str
+    index: str | None
+
+
+@lazy_dataclass(frozen=True)
 class AttachPartition:
     """``ATTACH PARTITION``, the only action of its statement."""
 
@@ -228,6 +236,7 @@ class DetachPartition:
 AlterAction: TypeAlias = (
     SetRowSecurity
     | SetFiring
+    | SetReplicaIdentity
     | AddColumn
     | AttachPartition
     | DetachPartition

@@ -14,6 +14,7 @@ from exdbsql.schema.model.access_actions import AccessAction
 from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, AlterAction
 from exdbsql.schema.model.partitions import Bound
 from exdbsql.schema.model.policies import Command, PolicyClauses
+from exdbsql.schema.model.publications import Members, Publication
 from exdbsql.schema.model.routines import Routine, RoutineName
 from exdbsql.schema.model.schema_objects import SchemaObject
 from exdbsql.schema.model.sequences import SequenceOptions
@@ -538,10 +539,10 @@ class CommentOnPolicy(Statement):
 
 @lazy_dataclass(frozen=True)
 class CreateObject(Statement):
-    """``CREATE COLLATION`` or ``CREATE STATISTICS``. `kind` is the second word, in lower case."""
+    """CREATE for a collation, a statistics object or an empty publication. `kind` is the second word, in lower case."""
 
     kind: str
-    definition: SchemaObject
+    definition: SchemaObject | Publication
     if_not_exists: bool = False
 
 
@@ -563,6 +564,22 @@ class DropObject(Statement):
     names: tuple[str, ...]
     if_exists: bool = False
     cascade: bool = False
+
+
+@lazy_dataclass(frozen=True)
+class AlterPublication(Statement):
+    """``ALTER PUBLICATION``. `verb` is add, set or drop, for the members. `fields` are new values in the definition."""
+
+    name: str
+    verb: str
+    tables: Members
+    schemas: Members
+    fields: Mapping[str, Any]
+
+
+@lazy_dataclass(frozen=True)
+class CreatePublication(AlterPublication):
+    """``CREATE PUBLICATION``, as the change of an empty one."""
 
 
 @lazy_dataclass(frozen=True)
@@ -640,6 +657,7 @@ DdlStatement: TypeAlias = (
     | ObjectStatement
     | ExtensionStatement
     | PolicyStatement
+    | AlterPublication
     | RoutineStatement
     | TriggerStatement
 )

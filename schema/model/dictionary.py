@@ -34,6 +34,7 @@ from exdbsql.schema.model.oids import Oids, SeedKey
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS, described_entry
 from exdbsql.schema.model.parts import Entry, changed_entries, changed_optional_entries, parts_of
 from exdbsql.schema.model.policies import RowSecurity
+from exdbsql.schema.model.publications import Members, Publication, ReplicaIdentity
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.schema_objects import Collation, ExtendedStatistics
 from exdbsql.schema.model.table import (
@@ -77,6 +78,9 @@ class Dictionary(ABC):
         oids: the seeds of the objects whose OIDs do not derive from their names.
         collations, statistics: the user-defined collations and the statistics objects, by name.
         policies: the row-level security of each table that has any (:mod:`exdbsql.schema.model.optional_parts`).
+        publications: by name. `published_tables` and `published_schemas` have their members.
+        replica_identities: by table, except the default. They count in a start-up schema, in `to_sql` and in
+            `difference` only beside a publication.
         layouts: the permanent IDs of columns and labels. Only a commit updates them; `with_ddl` does not.
         column_ids: see `column_ids_of`. Only a commit updates them. They are neither stored nor sent.
         shared_column_ids: like `column_ids`, but equal on all nodes. They cover the same DDL as `layouts`.
@@ -103,6 +107,10 @@ class Dictionary(ABC):
     collations: PersistentMap[str, Collation] = field(default_factory=PersistentMap, kw_only=True)
     statistics: PersistentMap[str, ExtendedStatistics] = field(default_factory=PersistentMap, kw_only=True)
     policies: PersistentMap[str, RowSecurity] = field(default_factory=PersistentMap, kw_only=True)
+    publications: PersistentMap[str, Publication] = field(default_factory=PersistentMap, kw_only=True)
+    published_tables: PersistentMap[str, Members] = field(default_factory=PersistentMap, kw_only=True)
+    published_schemas: PersistentMap[str, Members] = field(default_factory=PersistentMap, kw_only=True)
+    replica_identities: PersistentMap[str, ReplicaIdentity] = field(default_factory=PersistentMap, kw_only=True)
     layouts: Layouts = field(default=NO_LAYOUTS, compare=False, repr=False)
     column_ids: PersistentMap[int, Mapping[str, object]] = field(
         default_factory=PersistentMap, compare=False, repr=False, kw_only=True
@@ -270,6 +278,7 @@ class Dictionary(ABC):
         changed = {one.name for one in {*self.extensions.values()} ^ {*other.extensions.values()}}
         schemas += [f"extension {name} differs, or exists on one side only" for name in sorted(changed)]
         entries = [one for one in changed_optional_entries(self, other) if OPTIONAL_PARTS[one[0]].is_definition]
+        entries = [one for one in entries if self.publications or one[0] != "replica_identities"]
         schemas += [f"{described_entry(*entry)} differs, or exists on one side only" for entry in entries]
         return list(map(without_prefixes, schemas + differences(self._definitions(), other._definitions(), sides)))
 

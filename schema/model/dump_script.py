@@ -13,7 +13,9 @@ from exdbsql.schema.model.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Access
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.extensions import create_extension_sql
 from exdbsql.schema.model.large_objects import PAGE_BYTES, LargeObject
+from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.printer import add_foreign_key_sql, check_sql
+from exdbsql.schema.model.publication_printer import publications_sql
 from exdbsql.schema.model.routine_printer import routine_name_sql
 from exdbsql.schema.model.routine_script import triggers_sql
 from exdbsql.schema.model.script import deepest_first, dictionary_sql, tables_in_order, views_in_order
@@ -38,10 +40,9 @@ class DumpScript:
     def __init__(self, dictionary: Dictionary, database: str) -> None:
         self.names = Names(dictionary, SearchPath(database, (PUBLIC_SCHEMA,)))
         self._database = database
-        parts = ("tables", "indexes", "types", "sequences", "views", "routines", "triggers", "policies")
-        own: dict[str, Any] = {
-            part: self._own(getattr(dictionary, part)) for part in (*parts, "collations", "statistics")
-        }
+        parts = ("tables", "indexes", "types", "sequences", "views", "routines", "triggers")
+        optional = (name for name, part in OPTIONAL_PARTS.items() if part.is_definition)
+        own: dict[str, Any] = {part: self._own(getattr(dictionary, part)) for part in (*parts, *optional)}
         self._dictionary = type(dictionary)(**own, schemas=frozenset(), databases=PersistentMap())
         stored = {name: _loadable(table) for name, table in own["tables"].items() if table.query is None}
         self.tables, _ = tables_in_order(stored)
@@ -77,7 +78,7 @@ class DumpScript:
         """Constraints, triggers, sequence positions, comments, privileges and refreshes. `upcoming` is by sequence ID."""
         own, shown = self._dictionary, self.names.shown
         yield from map(self.names.shown_sql, self._remaining_constraints())
-        yield from map(self.names.shown_sql, triggers_sql(own))
+        yield from map(self.names.shown_sql, (*triggers_sql(own), *publications_sql(own, bare_name)))
         for name, sequence in own.sequences.items():
             if (value := upcoming.get(sequence.id, sequence.start)) != sequence.start:
                 last = min(max(value, sequence.minimum), sequence.maximum)
@@ -114,7 +115,7 @@ class DumpScript:
         return "DOMAIN" if kind == "TYPE" and isinstance(own.types[name], Domain) else kind
 
     def _name(self, kind: str, name: str) -> str:
-        return quote_name(bare_name(name)) if kind == "SCHEMA" else self.names.qualified(name)
+        return quote_name(bare_name(name)) if kind in ("SCHEMA", "PUBLICATION") else self.names.qualified(name)
 
     def _commented(self, key: CommentKey) -> str:
         name = self._name(key.kind, key.name)

@@ -6,9 +6,11 @@ and the check that all members of a cluster know the part follow from that item.
 """
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any, Final, NamedTuple
 
-from exdbsql.schema.model.access import ObjectKey, schema_key
+from exdbsql.schema.model import publications
+from exdbsql.schema.model.access import ObjectKey, database_key, schema_key
 from exdbsql.schema.model.ddl_statements import DropObject
 from exdbsql.schema.model.oids import SeedKey, seed_term
 from exdbsql.schema.model.policies import row_security_from_wire, row_security_terms
@@ -48,6 +50,10 @@ class OptionalPart(NamedTuple):
     is_borrowed: bool = False
 
 
+def _table_guards(table: str) -> Iterable[ObjectKey]:
+    return schema_key(table), ObjectKey("table", table)
+
+
 OPTIONAL_PARTS: Final[dict[str, OptionalPart]] = {
     "oids": OptionalPart(
         "the OID of", str, str, lambda key, seed: [seed_term(key, seed)], SeedKey, is_definition=False
@@ -75,7 +81,36 @@ OPTIONAL_PARTS: Final[dict[str, OptionalPart]] = {
         definitions_to_wire,
         row_security_from_wire,
         row_security_terms,
-        guards=lambda table: (schema_key(table), ObjectKey("table", table)),
+        guards=_table_guards,
+    ),
+    "publications": OptionalPart(
+        "publication",
+        definitions_to_wire,
+        publications.publication_from_wire,
+        publications.publication_terms,
+        guards=lambda name: (database_key(name), ObjectKey("publication", name)),
+        drop=lambda name, _: DropObject("publication", (name,)),
+    ),
+    "published_tables": OptionalPart(
+        "the publication of table",
+        definitions_to_wire,
+        publications.members_from_wire,
+        partial(publications.member_terms, "columns"),
+        guards=_table_guards,
+    ),
+    "published_schemas": OptionalPart(
+        "the publication of schema",
+        definitions_to_wire,
+        publications.members_from_wire,
+        partial(publications.member_terms, "schema"),
+        moved=lambda old, group, to: (new := to(old, "schema"), tuple(one._replace(name=new) for one in group)),
+    ),
+    "replica_identities": OptionalPart(
+        "the replica identity of table",
+        list,
+        publications.ReplicaIdentity._make,
+        lambda table, one: [("columns", table), ("name", one.index_name or table)],
+        guards=_table_guards,
     ),
 }
 

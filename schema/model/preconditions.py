@@ -27,6 +27,8 @@ from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.partition_changes import PARTITIONED, referenced_trees, relied_on_tables
 from exdbsql.schema.model.partition_tree import partitions_of
 from exdbsql.schema.model.parts import value_of
+from exdbsql.schema.model.publications import MEMBER_PARTS
+from exdbsql.schema.model.published import members_of
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.wire import column_to_wire
@@ -71,6 +73,7 @@ _NOUNS: Final = {
     "name": "the object named",
     "columns": "the columns of",
     "key": "a key of table",
+    "listing": "the members of publication",
     "tree": "the partition tree of",
     "owner": "the owner of table",
 }
@@ -162,6 +165,8 @@ def _needs(after: Dictionary, part: str, key: Any, old: Any, new: Any) -> Iterat
         yield "code", ""
     if part in ("routines", "types", "extensions"):
         yield "routine indexes", ""
+    if part in MEMBER_PARTS:  # A publication cannot have both schemas and column lists.
+        yield from (("listing", one.publication_key) for one in new or ())
     if part == "roles" and new is not None:
         yield from (("members", of) for of in new.member_of if old is None or of not in old.member_of)
     seen, todo = {key}, list(terms) if part == "views" else []
@@ -293,6 +298,9 @@ def _state(dictionary: Dictionary, term: Term) -> tuple[int, Any]:
             return _entry_state(dictionary, "types", name)
         case "tree":
             return _tree_state(dictionary, name)
+        case "listing":
+            listed, schemas = (members_of(dictionary, part, name).values() for part in MEMBER_PARTS)
+            return 0, [any(one.columns for one in listed), bool(schemas)]
         case "code":
             parts = [(part, sorted(getattr(dictionary, part).items())) for part in ("routines", "types", "extensions")]
             return 0, [value_to_wire(part, value) for part, entries in parts for _, value in entries]

@@ -7,7 +7,7 @@ from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.lexer.stored_names import schema_of
 from exdbsql.schema.types.collations import icu_rule
 
-PARTS: Final = {"collation": "collations", "statistics": "statistics"}
+PARTS: Final = {"collation": "collations", "statistics": "statistics", "publication": "publications"}
 """The part of the dictionary for the word by which DDL names each kind."""
 STATISTICS_KINDS: Final = {"ndistinct": "d", "dependencies": "f", "mcv": "m"}
 

@@ -23,6 +23,7 @@ from exdbsql.schema.model.printer import (
     create_view_sql,
     sequence_owner_sql,
 )
+from exdbsql.schema.model.publication_printer import publications_sql
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.routine_script import Item, triggers_sql, with_routines_sql
 from exdbsql.schema.model.row_types import relation_of
@@ -66,6 +67,7 @@ def dictionary_sql(dictionary: Dictionary, *, with_triggers: bool = True) -> lis
     script += with_routines_sql(dictionary, items) + list(map(object_sql, sorted(dictionary.statistics.values())))
     script += [sql for table in deepest_first(dictionary, ordered) for sql in attachment_sql(table)]
     script += triggers_sql(dictionary) if with_triggers else ()
+    script += publications_sql(dictionary) if with_triggers and dictionary.publications else ()
     comments = sorted(dictionary.comments.items(), key=lambda item: (item[0].kind, item[0].name, item[0].part))
     return script + [f"{comment_sql(key, text)};" for key, text in comments]
 

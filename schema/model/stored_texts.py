@@ -11,15 +11,16 @@ from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.domain_types import Domain
 
 CODE_PARTS: Final = ("routines", "triggers", "policies")
-TEXT_PARTS: Final = ("tables", "views", "indexes", "types", *CODE_PARTS)
+TEXT_PARTS: Final = ("tables", "views", "indexes", "types", "published_tables", *CODE_PARTS)
 
 
 class StoredText(NamedTuple):
     """An expression, a query or a body in standard form.
 
     Attributes:
-        place: default, generated, check, key, query, index, domain default, domain check, argument, body, condition or policy.
-        owner: the table, view, index, domain, routine, trigger or policy.
+        place: default, generated, check, key, query, index, domain default, domain check, argument, body, condition,
+            policy or filter.
+        owner: the table, view, index, domain, routine, trigger, policy or member of a publication.
         member: the name of the column or constraint, or the position of the argument.
     """
 
@@ -66,6 +67,8 @@ def with_texts(part: str, value: Any, rewrite: Rewrite) -> Any:
             return tuple(_routines(value, new))
         case "policies":
             return replace(value, policies=tuple(_policy(one, new) for one in value.policies))
+        case "published_tables":
+            return tuple(one._replace(where=new(one.where, "filter", owner=one)) for one in value)
         case "triggers":
             return tuple(_trigger(one, new) for one in value)
     return value

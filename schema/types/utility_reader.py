@@ -93,9 +93,14 @@ class UtilityReader(Reader):
             raise self.error(hint=hint)
         return self.object_name(parts[:-1], start, self.tokens[self.at - 3].end), parts[-1]
 
-    def schema_name(self) -> str:
+    def current_schema(self) -> str:
+        """Consume CURRENT_SCHEMA, and return the stored name of that schema."""
+        self.take()
+        return PUBLIC_SCHEMA
+
+    def schema_name(self, what: str = "a schema name") -> str:
         """Consume the stored name of a schema."""
-        return self.name("a schema name")
+        return self.name(what)
 
     def database_name(self, *, new: bool = False) -> str:
         """Consume the name of a database, which is "" for the default one."""

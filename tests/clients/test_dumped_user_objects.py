@@ -1,4 +1,4 @@
-"""Domains, operators, collations, range types and statistics objects on three nodes, in binary results and in dumps."""
+"""Domains, operators, collations, ranges, statistics and publications on three nodes, in binary results and in dumps."""
 
 import json
 import sys
@@ -13,6 +13,7 @@ TRANSCRIPTS = Path(__file__).parents[1] / "differential" / "transcripts"
 OTHERS = ["nested_domains", "enums_in_domains", "user_collations", "user_ranges", "statistics_objects"]
 NAMES = [
     pytest.param("user_operators", marks=pytest.mark.slow),
+    pytest.param("publications", marks=pytest.mark.slow),
     *(pytest.param(one, marks=pytest.mark.soak) for one in OTHERS),
 ]
 RELATIONS = "SELECT oid::regclass::text FROM pg_class WHERE oid > 16383 AND relkind IN ('r', 'v', 'm')"
@@ -22,6 +23,8 @@ DEFINITIONS = [
     "SELECT rngmultitypid::regtype::text, rngsubdiff::text FROM pg_range WHERE rngtypid > 16383",
     "SELECT typname::text, format_type(typbasetype, typtypmod) FROM pg_type WHERE typtype = 'd' AND oid > 16383",
     "SELECT pg_get_statisticsobjdef(oid) FROM pg_statistic_ext",
+    "SELECT t::text, pubupdate, pubviaroot, obj_description(oid) FROM pg_publication_tables t NATURAL JOIN pg_publication",
+    "SELECT relname::text, pg_get_replica_identity_index(oid)::text FROM pg_class WHERE relreplident IN ('f', 'i')",
 ]
 
 
@@ -65,7 +68,7 @@ def test_other_nodes_and_restored_databases_agree(name, run, ports, theirs):
         "-v",
         "ON_ERROR_STOP=1",
         source,
-        stdin="\\d+ (public|app|lib).*\n\\do+\n\\dO+\n\\dD+\n\\dT+\n\\dX\n\\df\n",
+        stdin="\\d+ (public|app|lib).*\n\\do+\n\\dO+\n\\dD+\n\\dT+\n\\dX\n\\dRp+\n\\df\n",
     )
     expected, script = contents(source), run("pg_dump", "--no-owner", source)
     assert contents(f"{source} port={ports[2]}") == expected

@@ -10,14 +10,17 @@ SCHEMA = "CREATE FUNCTION f(n integer) RETURNS integer RETURN n; CREATE VIEW v A
 NEWER = (
     "CREATE FUNCTION f(n integer, m integer DEFAULT 0) RETURNS integer RETURN -1",
     "CREATE VIEW namesakes AS SELECT s.t.n FROM public.t JOIN s.t ON true",
+    "CREATE PUBLICATION p FOR TABLE t",
+    "CREATE VIEW listed AS SELECT relid FROM pg_get_publication_tables('p')",
 )
+FULL, IDENTITY = "ALTER TABLE t REPLICA IDENTITY FULL", "SELECT relreplident FROM pg_class WHERE oid = 't'::regclass"
 
 
 @pytest.mark.slow
 def test_they_are_refused_beside_the_release_and_work_after_the_upgrade(tmp_path):
     cluster = released.MixedCluster(tmp_path)
     cluster.commit, cluster.upgraded = released.LEVEL_3_COMMIT, {0, 1}
-    cluster.initialize(loopback.free_ports(6).start, SCHEMA, is_disk=True)
+    cluster.initialize(loopback.free_ports(6).start, SCHEMA + FULL, is_disk=True)
 
     def run(node, *statements):
         with cluster.connect(node) as con:
@@ -32,8 +35,11 @@ def test_they_are_refused_beside_the_release_and_work_after_the_upgrade(tmp_path
             with pytest.raises(exdbsql.NotSupportedError, match="level 4"):
                 run(0, statement)
         assert run(2, "TABLE v UNION TABLE nested") == [(1,)]
+        assert run(0, FULL, IDENTITY) == [("d",)]
         cluster.upgrade(2)
-        run(0, "ALTER CLUSTER UPGRADE", *NEWER)
+        assert run(0, FULL, IDENTITY) == [("d",)]
+        run(0, "ALTER CLUSTER UPGRADE", *NEWER, FULL)
+        assert run(2, IDENTITY) == [("f",)]
         assert run(2, "TABLE v UNION TABLE namesakes") == [(1,)]
     finally:
         cluster.stop()

@@ -72,7 +72,14 @@ def test_across_nodes_that_lag(file: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "name", ["several_alter_actions", "settings_in_alter_table", "renamed_labels", "ddl_beside_deferred_checks"]
+    "name",
+    [
+        "several_alter_actions",
+        "settings_in_alter_table",
+        "renamed_labels",
+        "publications",
+        "ddl_beside_deferred_checks",
+    ],
 )
 def test_other_nodes_get_the_result_of_a_transcript(name: str) -> None:
     nodes = [node.database for node in model.ModelLog(lags=False).nodes]

@@ -121,7 +121,7 @@ REFUSED = {
         ("0A000", "CLUSTER t USING t_pkey"),
         ("0A000", "CREATE CAST (text AS int) WITH INOUT"),
         ("0A000", "CREATE OPERATOR CLASS c FOR TYPE int USING btree AS OPERATOR 1 <"),
-        ("0A000", "CREATE PUBLICATION p"),
+        ("0A000", "DROP SUBSCRIPTION s"),
         ("42701", "CREATE INDEX ON t (a, a)"),
     ],
     "partitions": [

@@ -106,7 +106,7 @@ def _printed(bound: BoundDefinition, author: Names, keeps_strings: bool) -> str:
             edits[span] = edits.get(span, "") + text
     if not edits:
         return new.text
-    if new.place == "policy":
+    if new.place in ("policy", "filter"):
         return policy_expression(bound.edited(edits))
     return canonical_text(bound.edited(edits), None if new.place in ("query", "body") else "")
 

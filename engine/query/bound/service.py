@@ -13,6 +13,7 @@ from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.explicit import explicit_text
 from exdbsql.engine.query.bound.printer import printed_text
 from exdbsql.engine.query.bound.retyping import retyped_text
+from exdbsql.engine.query.definitions.expression_checks import check_row_filter
 from exdbsql.engine.query.definitions.partition_keys import check_partition_key, partition_key_types
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -61,4 +62,5 @@ BINDER: Final[Binder] = Binder(
     is_member=is_member,
     partition_key_types=partition_key_types,
     check_partition_key=check_partition_key,
+    check_row_filter=check_row_filter,
 )

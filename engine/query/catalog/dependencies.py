@@ -8,6 +8,7 @@ from exdbsql.engine.query.catalog.extensions import members
 from exdbsql.engine.query.catalog.partitions import partition_dependencies
 from exdbsql.engine.query.catalog.policies import policies_in
 from exdbsql.engine.query.catalog.procedures import Procedures
+from exdbsql.engine.query.catalog.publications import member_oids, members_in
 from exdbsql.engine.query.catalog.relations import defaults
 from exdbsql.engine.query.catalog.schema_objects import listed_objects
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
@@ -162,6 +163,14 @@ def _of_policies(source: CatalogSource) -> _Edges:
         yield _address("pg_policy", oid), _relation(source, policy.relation), "a"
 
 
+def _of_publications(source: CatalogSource) -> _Edges:
+    for catalog, of in (("pg_publication_rel", "pg_class"), ("pg_publication_namespace", "pg_namespace")):
+        for (oid, publication, target), one in source.whole.once(members_in, catalog).items():
+            own = _address(catalog, oid)
+            yield from ((own, _address("pg_publication", publication), "a"), (own, _address(of, target), "a"))
+            yield from ((own, column, "n") for column in _columns(source, one.name, one.columns))
+
+
 def _of_routines(source: CatalogSource) -> _Edges:
     procedures = Procedures(source)
     for one in procedures.own:
@@ -187,7 +196,7 @@ def _of_operators(source: CatalogSource) -> _Edges:
 
 
 def _of_objects(source: CatalogSource) -> _Edges:
-    for catalog, oid, one in listed_objects(source):
+    for catalog, oid, one in (one for one in listed_objects(source) if one[0] != "pg_publication"):
         own = _address(catalog, oid)
         yield own, _address("pg_namespace", source.namespace(one.name)), "n"
         if isinstance(one, ExtendedStatistics):
@@ -255,6 +264,8 @@ def _holder(source: CatalogSource, text: StoredText) -> _Address:
             return _address("pg_type", source.oid_of.type(owner))
         case "policy":
             return _address("pg_policy", source.oid_of.member("policy", owner.relation, owner.name))
+        case "filter":
+            return _address("pg_publication_rel", member_oids(source, owner)[0])
         case "condition":
             return _address("pg_trigger", source.oid_of.trigger(owner.relation, owner.name))
     return _address("pg_proc", source.oid_of.routine(owner))
@@ -293,6 +304,7 @@ def pg_depend(source: CatalogSource) -> Rows:
         _of_objects,
         _of_triggers,
         _of_policies,
+        _of_publications,
         _of_texts,
     ):
         for dependent, referenced, kind in dict.fromkeys(edges(source)):

@@ -9,6 +9,7 @@ from exdbsql.engine.query.catalog import (
     definitions,
     index_properties,
     oids,
+    publications,
     roles,
     sizes,
     triggers,
@@ -30,6 +31,8 @@ from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.oids import FIRST_USER_OID, RESERVED_DATABASES
+from exdbsql.schema.model.publications import publication_name
+from exdbsql.schema.model.published import find_publication, is_publishable
 from exdbsql.schema.model.row_security import is_restricted
 from exdbsql.schema.model.table import IndexDef, Table
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_NAMES
@@ -231,6 +234,20 @@ class Lookups(PartitionLookups, ObjectFunctions):
     def pg_indexam_has_property(self, method: int, name: str) -> bool | None:
         """A property of an index method, such as ``can_order``."""
         return index_properties.OF_METHOD.get(name.lower()) if method == oids.BTREE else None
+
+    def pg_relation_is_publishable(self, relation: int | str) -> bool | None:
+        """Whether a publication can have a relation."""
+        table = self._source.dictionary.tables.get(name := self.relation(relation))
+        return table is not None and is_publishable(table) if name else None
+
+    def pg_get_publication_tables(self, name: str) -> list[tuple[object, ...]]:
+        """The OID, the column list and the row filter of each table that a publication sends."""
+        source = self._source.whole
+        found = find_publication(source.dictionary, publication_name(source.names.path.database, name))
+        members = publications.tables_of(source, found)
+        return [
+            (source.oid_of.relation(one.name), publications.column_numbers(source, one), one.where) for one in members
+        ]
 
     def row_security_active(self, relation: int | str) -> bool:
         """Whether the policies of a table apply to the current role."""

@@ -7,6 +7,7 @@ from typing import Any, Final
 from exdbsql.engine.query.catalog import index_methods, oids
 from exdbsql.engine.query.catalog.extensions import search_dictionaries
 from exdbsql.engine.query.catalog.policies import policies_in
+from exdbsql.engine.query.catalog.publications import members_in
 from exdbsql.engine.query.catalog.row_functions import named_rows
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.functions.registry import RoutineKind
@@ -27,6 +28,7 @@ _NAMED: Final = {
     "pg_extension": ("extension", "ext"),
     "pg_language": ("language", "lan"),
     "pg_namespace": ("schema", "nsp"),
+    "pg_publication": ("publication", "pub"),
     "pg_statistic_ext": ("statistics object", "stx"),
     "pg_tablespace": ("tablespace", "spc"),
     "pg_ts_config": ("text search configuration", "cfg"),
@@ -106,6 +108,12 @@ def descriptions_in(source: CatalogSource, catalog: str, name_of: NameOf) -> Map
         case "pg_policy":
             policies = policies_in(source).items()
             return {oid: f"policy {one.name} on table {source.names.shown(one.relation)}" for oid, one in policies}
+        case "pg_publication_rel" | "pg_publication_namespace":
+            kind, alias = ("table", "regclass") if catalog == "pg_publication_rel" else ("schema", "regnamespace")
+            return {
+                oid: f"publication of {kind} {name_of(alias, target)} in publication {one.publication}"
+                for (oid, _, target), one in members_in(source, catalog).items()
+            }
         case "pg_am":
             methods = {*oids.METHODS, *(one.method for one in index_methods.listed_classes(source))}
             return {oids.method_oid(name): f"access method {name}" for name in methods}

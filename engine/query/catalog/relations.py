@@ -19,6 +19,7 @@ from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.partition_tree import default_partition, is_valid_index, key_as_index
+from exdbsql.schema.model.publications import DEFAULT_IDENTITY
 from exdbsql.schema.model.table import Check, Column, CommentKey, Identity, IndexDef, Table, UniqueKey
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN
 from exdbsql.schema.values.array import Array
@@ -43,7 +44,7 @@ def _class_row(source: CatalogSource, key: ObjectKey, name: str, kind: str, colu
         relfilenode=oid, reltuples=-1.0, relpersistence="t" if is_temporary else "p", relkind=kind,
         relnatts=columns, relhasrules=kind in "vm", relispopulated=True, relhastriggers=name in source.triggered_relations,
         relrowsecurity=security.is_enabled, relforcerowsecurity=security.is_forced,
-        relreplident="d" if kind in "rm" else "n",
+        relreplident=source.dictionary.replica_identities.get(name, DEFAULT_IDENTITY).kind if kind in "rm" else "n",
         relacl=None if kind == "i" else roles.acl_items(source.access, key),
     )  # fmt: skip
 
@@ -150,6 +151,7 @@ def pg_index(source: CatalogSource) -> Rows:
             indisprimary=key is not None and key == table.declared_primary_key,
             indisexclusion=index.exclusion is not None, indimmediate=not (key or index.as_key()).deferrable,
             indisvalid=is_valid_index(source.dictionary, table, name), indisready=True, indislive=True,
+            indisreplident=source.dictionary.replica_identities.get(table.name) == ("i", name),
             indkey=_numbers(table, index.column_names + index.include),
             indcollation=array(_collation(source, one) for one in _index_columns(source, index)[: len(types)]),
             indclass=array(map(partial(class_of_part, index), index.columns, types)),

@@ -14,7 +14,7 @@ from exdbsql.schema.model.schema_objects import PARTS, STATISTICS_KINDS, Extende
 from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.values.array import Array
 
-_CATALOGS: Final = {"collation": "pg_collation", "statistics": "pg_statistic_ext"}
+_CATALOGS: Final = {"collation": "pg_collation", "statistics": "pg_statistic_ext", "publication": "pg_publication"}
 _UTF8: Final = 6
 
 

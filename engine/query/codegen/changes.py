@@ -39,6 +39,7 @@ from exdbsql.engine.txn.large import pending_rows
 from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS
 from exdbsql.engine.txn.writes.conflicts import arbiter_indexes
 from exdbsql.engine.txn.writes.statement import Target
+from exdbsql.schema.model.published import require_identity
 
 
 class StatementState:
@@ -108,7 +109,12 @@ class ChangeCompiler:
         return self.statement.calls_volatile(search) and differs_per_row(search)
 
     def begin(self) -> None:
-        """Emit the BEFORE STATEMENT triggers."""
+        """Emit the check of the replica identity, and the BEFORE STATEMENT triggers."""
+        module, table = self.module, self.change.row.table
+        if module.database.dictionary.publications and table.partition_key is None:
+            for event in (one.lower() for one in self.triggers if one != "INSERT"):
+                check = module.bind("require_identity", require_identity)
+                self.frame.add(f"{check}(txn.dictionary, {module.constant(table.name)}, {module.constant(event)})")
         if self.target:
             self.frame.add(f"statement.begin({self.target})")
             for event in self.triggers:

@@ -31,12 +31,16 @@ from exdbsql.engine.query.definitions.index_routines import check_routines_kept
 from exdbsql.engine.query.functions.preset_settings import SETTINGS
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.ir.plan import walk
-from exdbsql.engine.query.ir.volatility import may_move
-from exdbsql.engine.query.semantics.operators import assigned
+from exdbsql.engine.query.ir.volatility import called_routines, may_move
+from exdbsql.engine.query.semantics.operators import assigned, boolean
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import Error, ProgrammingError
+from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.model.collate_clauses import collate_clauses
+from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import as_table
+from exdbsql.schema.model.expressions import referenced_columns
+from exdbsql.schema.model.references import referenced_types
 from exdbsql.schema.model.routine_types import shown_type
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.table import Check, IndexDef, Table
@@ -177,6 +181,24 @@ def _require_immutable(value: Expr, text: str, place: str) -> None:
     if is_volatile(value):
         message = IMMUTABLE_PLACES[place]
         raise ProgrammingError(message, sqlstate=INVALID_OBJECT_DEFINITION, detail=f"The expression is {text}.")
+
+
+def check_row_filter(dictionary: Dictionary, table: Table, text: str) -> None:
+    """Raise an error unless a publication can evaluate a condition later, without a session."""
+    with _placed(text):
+        context, node, value = new_expression(text, dictionary, table, _ROW, "PUBLICATION WHERE")
+        boolean(context, node, value, "PUBLICATION WHERE")
+    names = referenced_columns(text)
+    columns = [one for one in table.columns if one.name in names]
+    collations = {one.collation for one in columns} | {parts[-1] for parts, _, _ in collate_clauses(text)}
+    refused = {
+        "System columns and whole rows": len(columns) < len(names),
+        "User-defined types": any(map(user_type, columns)) or referenced_types(text) & dictionary.types.keys(),
+        "User-defined collations": collations & dictionary.collations.keys(),
+        "User-defined or built-in mutable functions": needs_transaction(value) or any(called_routines(value)),
+    }
+    for what in filter(refused.get, refused):
+        raise NotSupportedError("invalid publication WHERE expression", detail=f"{what} are not allowed.")
 
 
 def check_is_volatile(dictionary: Dictionary, table: Table, check: Check) -> bool:

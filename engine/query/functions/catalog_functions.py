@@ -157,7 +157,6 @@ def _functions() -> list[Function]:
         _function("pg_char_to_encoding", (TEXT,), INTEGER, "(6 if {0}.upper() in ('UTF8', 'UTF-8') else -1)"),
         _function("getdatabaseencoding", (), TEXT, "'UTF8'"),
         _function("pg_is_in_recovery", (), BOOLEAN, "in_recovery(txn)", names=(("in_recovery", _is_in_recovery),)),
-        _function("pg_relation_is_publishable", (BIGINT,), BOOLEAN, "({0} is None)"),
         _function("pg_is_other_temp_schema", (BIGINT,), BOOLEAN, "({0} is None)"),
         _function("pg_tablespace_location", (BIGINT,), TEXT, "str()"),
         _function("pg_size_pretty", (NUMERIC,), TEXT, "pretty_size({0})", names=(("pretty_size", _pretty_size),)),

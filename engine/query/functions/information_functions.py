@@ -9,6 +9,7 @@ from typing import Final
 
 from exdbsql.engine.query.functions.registry import Module, Signature
 from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS
+from exdbsql.schema.types.catalog_types import INT2VECTOR
 from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, NAME, OID, REGCLASS, TEXT, SqlType, array_of
 
@@ -51,6 +52,8 @@ SIGNATURES: Final[dict[str, tuple[Overloads, SqlType]]] = {
         f"has_{of}_privilege": (_PRIVILEGE, BOOLEAN)
         for of in ("table", "sequence", "schema", "database", "function", "language", "type")
     },
+    "pg_relation_is_publishable": (((TEXT,), (BIGINT,)), BOOLEAN),
+    "pg_get_publication_tables": (((TEXT,),), OID),
     "row_security_active": (_RELATION, BOOLEAN),
     "pg_has_role": (_PRIVILEGE, BOOLEAN),
     "has_any_column_privilege": (_PRIVILEGE, BOOLEAN),
@@ -62,6 +65,7 @@ SIGNATURES: Final[dict[str, tuple[Overloads, SqlType]]] = {
     "oidvectortypes": (((array_of(OID),),), TEXT),
 }
 SET_COLUMNS: Final = {
+    "pg_get_publication_tables": (("relid", OID), ("attrs", INT2VECTOR), ("qual", TEXT)),
     "pg_partition_ancestors": (("relid", REGCLASS),),
     "pg_partition_tree": (("relid", REGCLASS), ("parentrelid", REGCLASS), ("isleaf", BOOLEAN), ("level", INTEGER)),
 }

@@ -137,6 +137,7 @@ def _visible(names: Names) -> tuple[object, ...]:
     return (
         names.searched,
         bool(names.dictionary.routines),
+        bool(names.dictionary.publications),
         names.has_operators,
         names.dictionary.collations,
         names.extensions,

@@ -25,6 +25,7 @@ from exdbsql.schema.isolation.lock_modes import KEY_SHARE, REPLACED, UPDATED
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.partition_references import all_copies
 from exdbsql.schema.model.partition_tree import original_of
+from exdbsql.schema.model.published import require_identity
 from exdbsql.schema.model.table import ReferentialAction
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 
@@ -157,6 +158,8 @@ def _change_children(
     txn, store = statement.txn, reference.child
     removes = deletes and action is ReferentialAction.CASCADE
     columns = (deletes and reference.key.on_delete_columns) or reference.key.columns
+    if txn.dictionary.publications:
+        require_identity(txn.dictionary, store.name, "delete" if removes else "update")
     triggers = statement.triggers_of(store, "DELETE" if removes else "UPDATE", columns)
     children = locked_children(txn, reference, gone, REPLACED if removes else UPDATED)
     txn.trigger_depth += 1  # PostgreSQL runs an action as a trigger.

@@ -22,6 +22,7 @@ from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS, EventTriggers
 from exdbsql.engine.txn.writes.conflicts import find_conflict, lock_proposed
 from exdbsql.engine.txn.writes.rows import Changed
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.model.published import require_identity
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.triggers import Event
 from exdbsql.schema.threads.preemption import yielding
@@ -81,6 +82,7 @@ class PartitionWriter:
     def __init__(self, statement: "Statement", routing: Routing) -> None:
         self._statement, self._txn, self._routing = statement, statement.txn, routing
         self._checks: dict[int, Callable[..., Row]] = {}
+        self._may_publish = bool(self._txn.dictionary.publications)
         self._locked: set[Leaf] = set()
         self._inserted: dict[int, list[Row]] = {}
         self._changed: dict[tuple[int, Event], tuple[Changed, Changed]] = {}
@@ -112,6 +114,8 @@ class PartitionWriter:
         """Choose the leaf of an updated row. A row that moves is deleted now."""
         self.leaf = source = self._routing.tree.leaves[key[0]]
         self._moved_from = None
+        if self._may_publish:
+            require_identity(self._txn.dictionary, source.table.name, "update")
         new = self._before_row("UPDATE", key[1], old, row) if self._routing.is_observed else row
         if new is None or self._routing.keeps_leaf or self._fits(new):
             return new
@@ -122,7 +126,7 @@ class PartitionWriter:
             )
         if self.before_delete(key, old) is None:
             return None
-        self.delete(triggers, key, old)
+        self._change(triggers, "DELETE", key[1], old, None)
         if (origin := self._txn.replace_origins(source.store, {key[1]: None})[0]) is not None:
             self._txn.note_departure(source.store, origin)
         self._moved_from = source
@@ -208,6 +212,8 @@ class PartitionWriter:
 
     def delete(self, triggers: EventTriggers, key: LeafKey, old: Row) -> None:
         """Delete a row."""
+        if self._may_publish:
+            require_identity(self._txn.dictionary, self.leaf.table.name, "delete")
         self._change(triggers, "DELETE", key[1], old, None)
 
     def _change(self, triggers: EventTriggers, event: Event, key: Key, old: Row, row: Row | None) -> None:

@@ -23,6 +23,7 @@ from exdbsql.engine.ddl.table_locks import (
 from exdbsql.engine.ddl.temporary import for_temporary, split_by_sort
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.changes.ownership import authorize_ddl
+from exdbsql.schema.changes.replica_identity import ignoring_identities
 from exdbsql.schema.errors import ConflictError, Error, NotSupportedError, OperationalError
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name
 from exdbsql.schema.model.ddl_statements import (
@@ -79,7 +80,7 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText, t
     is_alone = session.block.autocommitting
     if is_alone and session.settings.get("read_consistency") == "local":
         database.catch_up()  # the statement must see the definitions that other nodes have committed
-    statement = with_constant_bound(session, statement)
+    statement = with_constant_bound(session, _for_feature_level(session, statement))
     if session.coordination.waits:
         for one in (*trimming, statement):
             session.lock_tables(*_locks_of(session, one))
@@ -88,6 +89,15 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText, t
     check_code(session, statement, text)
     work = partial(_execute_alone, database, statement) if is_alone else partial(_execute_in_block, statement)
     session.perform(partial(_cancellably, session, work))
+
+
+def _for_feature_level(session: CommandSession, statement: DdlStatement) -> DdlStatement:
+    """Earlier releases accept and ignore REPLICA IDENTITY, so it must neither fail nor activate level 4."""
+    ignoring = ignoring_identities(statement)
+    if ignoring is statement or session.engine.has_level_4() or session.dictionary.publications:
+        return statement
+    session.notice("WARNING: REPLICA IDENTITY has no effect below feature level 4")
+    return ignoring
 
 
 def _cancellably(session: CommandSession, work: Callable[[Transaction], None], transaction: Transaction) -> None:

@@ -68,7 +68,8 @@ QUERIES: Final = {
     "pg_filenode_relation(oid, oid) regclass": """
         SELECT oid FROM pg_catalog.pg_class WHERE oid = $2 AND relfilenode = $2 AND $1 IN (0, 1663)""",
     "pg_get_replica_identity_index(regclass) regclass": """
-        SELECT indexrelid FROM pg_catalog.pg_index WHERE indrelid = $1::oid AND indisprimary AND indimmediate""",
+        SELECT indexrelid FROM pg_catalog.pg_index JOIN pg_catalog.pg_class c ON c.oid = indrelid
+        WHERE indrelid = $1::oid AND indimmediate AND (indisreplident OR indisprimary AND relreplident = 'd')""",
     "pg_is_wal_replay_paused() bool": "SELECT pg_catalog.pg_get_wal_replay_pause_state() <> 'not paused'",
     "pg_relation_filenode(regclass) oid": """
         SELECT relfilenode FROM pg_catalog.pg_class WHERE oid = $1::oid AND relfilenode <> 0 AND relkind <> 'v'""",
@@ -176,7 +177,7 @@ _REFUSED: Final = """
     pg_create_logical_replication_slot pg_create_physical_replication_slot pg_create_restore_point
     pg_drop_replication_slot pg_event_trigger_ddl_commands pg_event_trigger_dropped_objects
     pg_event_trigger_table_rewrite_oid pg_event_trigger_table_rewrite_reason pg_extension_config_dump
-    pg_get_catalog_foreign_keys pg_get_multixact_members pg_get_publication_tables pg_get_wal_resource_managers
+    pg_get_catalog_foreign_keys pg_get_multixact_members pg_get_wal_resource_managers
     pg_import_system_collations pg_last_committed_xact pg_log_backend_memory_contexts pg_logical_emit_message
     pg_logical_slot_get_binary_changes pg_logical_slot_get_changes pg_logical_slot_peek_binary_changes
     pg_logical_slot_peek_changes pg_ls_archive_statusdir pg_ls_dir pg_ls_logdir pg_ls_logicalmapdir

@@ -73,6 +73,7 @@ _KINDS: Final = {
     "database": _Kind("pg_database", "datname"),
     "extension": _Kind("pg_extension", "extname"),
     "language": _Kind("pg_language", "lanname"),
+    "publication": _Kind("pg_publication", "pubname"),
     "role": _Kind("pg_authid", "rolname"),
     "schema": _Kind("pg_namespace", "nspname"),
     "tablespace": _Kind("pg_tablespace", "spcname"),

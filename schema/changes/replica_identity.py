@@ -1,0 +1,49 @@
+"""Applies ALTER TABLE ... REPLICA IDENTITY."""
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.ddl_actions import SetReplicaIdentity, StorageSetting
+from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import wrong_kind
+from exdbsql.schema.model.parts import with_entries
+from exdbsql.schema.model.publications import DEFAULT_IDENTITY, ReplicaIdentity
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.structures.copies import replace
+
+
+def set_replica_identity(dictionary: Dictionary, table: Table, action: SetReplicaIdentity) -> Dictionary:
+    """The dictionary after the action, or the same one if nothing changes."""
+    if action.index is not None:
+        _check_index(dictionary, table, action.index)
+    new = ReplicaIdentity(action.kind, action.index)
+    if new == dictionary.replica_identities.get(table.name, DEFAULT_IDENTITY):
+        return dictionary
+    entries = {("replica_identities", table.name): None if new == DEFAULT_IDENTITY else new}
+    return dictionary.changed(**with_entries(dictionary, entries))
+
+
+def ignoring_identities(statement: DdlStatement) -> DdlStatement:
+    """The statement in which REPLICA IDENTITY has no effect. One without that action is returned itself."""
+    if not isinstance(statement, AlterTable) or SetReplicaIdentity not in map(type, statement.actions):
+        return statement
+    new = (StorageSetting(index=one.index) if type(one) is SetReplicaIdentity else one for one in statement.actions)
+    return replace(statement, actions=tuple(new))
+
+
+def _check_index(dictionary: Dictionary, table: Table, name: str) -> None:
+    if name not in dictionary.relation_names():
+        message = f'index "{name}" for table "{table.name}" does not exist'
+        raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT)
+    keys = (*table.unique_keys, *(one.as_key() for one in dictionary.indexes_of(table.name)))
+    if (key := next((one for one in keys if one.name == name), None)) is None:
+        raise wrong_kind(name, f'an index for table "{table.name}"')
+    if (index := dictionary.indexes.get(name)) and not index.unique:
+        message = f'cannot use non-unique index "{name}" as replica identity'
+        raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+    flaws = {"non-immediate": key.deferrable, "expression": "" in key.columns, "partial": index and index.where}
+    for flaw in filter(flaws.get, flaws):
+        raise NotSupportedError(f'cannot use {flaw} index "{name}" as replica identity')
+    for column in (one for one in key.columns if not table.column(one).not_null):
+        message = f'index "{name}" cannot be used as replica identity because column "{column}" is nullable'
+        raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)
