@@ -9,7 +9,7 @@ from exdbsql.schema.model.ddl_statements import AccessChange
 
 
 class ConfinedNetwork(Network):
-    """Node 0 and the nodes from 10 on are voters. `heard` has the frames that each node has received."""
+    """`heard` has the frames that each node has received."""
 
     def __init__(self, *statements, voters=(0,), sites=(1, 2), folder=None):
         super().__init__()

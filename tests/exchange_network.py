@@ -38,7 +38,7 @@ class Host:
         return frozenset({0}) if self.id and self.network.is_star else self.members() - {self.id}
 
     def connected(self):
-        return [] if self.id in self.network.offline else sorted(self.neighbours() - self.network.offline)
+        return sorted(one for one in self.neighbours() if self.network.are_linked(self.id, one))
 
     def waits_for(self):
         return ""
@@ -80,9 +80,15 @@ class Network:
     def cut(self, node_id):
         self.offline.add(node_id)
         for other in sorted(self.hosts.keys() - {node_id}):
-            for one, peer in ((node_id, other), (other, node_id)):
-                self.frames[one, peer].clear()
-                self.hosts[one].coordinator.peer_lost(peer)
+            self.disconnect(node_id, other)
+
+    def are_linked(self, a, b):
+        return self.offline.isdisjoint((a, b))
+
+    def disconnect(self, a, b):
+        for one, peer in ((a, b), (b, a)):
+            self.frames[one, peer].clear()
+            self.hosts[one].coordinator.peer_lost(peer)
 
     def events(self):
         """Everything that can happen next."""
@@ -93,12 +99,9 @@ class Network:
     def deliver(self, sender, receiver):
         self.hosts[receiver].coordinator.received(sender, self.frames[sender, receiver].popleft())
 
-    def verdict(self, node_id, operation, commit):
-        return self.verdicts.setdefault(operation, commit)
-
     def _decide(self):
         proposer, operation, commit, done = self.proposals.popleft()
-        verdict = self.verdict(proposer.id, operation, commit)
+        verdict = self.verdicts.setdefault(operation, commit)
         for host in self.hosts.values():
             host.coordinator.verdict(operation, verdict)
         if self.hosts[proposer.id] is proposer:

@@ -24,7 +24,7 @@ from exdbsql.engine.replication.sites.submissions import Submission
 )
 @pytest.mark.parametrize("mode", ["chain", "chain-deletes"])
 def test_confined_sites_converge(mode, seeds):
-    assert counts_of(mode, seeds)["sold"]
+    assert counts_of(mode, seeds).keys() >= {"sold", "commits"}
 
 
 @pytest.mark.slow

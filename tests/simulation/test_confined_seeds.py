@@ -3,9 +3,11 @@
 import pytest
 
 from exdbsim.confined_star import ConfinedStar
-from exdbsim.runs import first_failure, run_seed
+from exdbsim.runs import SeedFailure, counts_of, first_failure, run_seed
 from exdbsql.cluster.core.entries import AppendReply, Propose
 from exdbsql.cluster.core.messages import ReadRequest, VoteRequest, Watermarks
+from exdbsql.cluster.replica import gate
+from exdbsql.cluster.replica.agreements import Agreements
 
 
 @pytest.mark.parametrize("seeds", [range(8), pytest.param(range(8, 300), marks=pytest.mark.soak)])
@@ -29,3 +31,22 @@ def test_a_message_that_bypasses_the_gate_is_detected(kind, says):
         replica.gate.admit = lambda site, message: message if isinstance(message, kind) else admit(site, message)
 
     assert first_failure(range(40), bypass, kind=ConfinedStar, says=says)
+
+
+@pytest.mark.parametrize("seeds", [range(4), pytest.param(range(4, 100), marks=pytest.mark.soak)])
+def test_a_site_cannot_displace_its_abort(seeds):
+    counts = counts_of("aborts", seeds)
+    assert counts["aborted"] and counts["committed"]
+
+
+def in_one_queue(agreements, operation, commit, *site, record=Agreements._record):
+    record(agreements, operation, commit, *site[:1])
+
+
+@pytest.mark.parametrize(
+    "bug", [(gate, "ABORT_BURST", 1000), (gate, "ABORT_MS", 10), (Agreements, "_record", in_one_queue)]
+)
+def test_a_displaced_abort_is_detected(monkeypatch, bug):
+    monkeypatch.setattr(*bug)
+    with pytest.raises(SeedFailure, match="a later verdict"):
+        counts_of("aborts", range(4))

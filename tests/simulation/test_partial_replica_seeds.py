@@ -20,7 +20,7 @@ from exdbsim.runs import counts_of
 )
 def test_partial_replicas_converge(seeds):
     counts = counts_of("partial", seeds)
-    assert counts.keys() == {"conflicts", "evicted", "restores"}
+    assert counts.keys() >= {"conflicts", "evicted", "restores"}
 
 
 @pytest.mark.slow
@@ -34,11 +34,11 @@ def test_partial_replicas_converge(seeds):
         ("a branch does not know its base", 152, "a current row conflicts"),
         ("merges are not recorded", 0, "merge unnoticed"),
         ("a filter counts for all rows", 1, "are lost"),
-        ("evicted dots are passed on", 19, "differ"),
+        ("evicted dots are passed on", 61, "differ"),
         ("excluded rows count as seen", 0, "are lost"),
         ("filtered rows count as unseen", 2, "a current row conflicts"),
         ("rows never leave a filter", 2, "instead of"),
-        ("gaps are not filled", 3, "differ"),
+        ("gaps are not filled", 47, "differ"),
         ("single dots are not recorded", 43, "travel for ever"),
     ],
 )

@@ -14,7 +14,7 @@ from exdbsql.replication.ranges.stock import Stock
 
 def test_seeds():
     counts = counts_of("ranges", range(20))
-    assert counts["values"] > 10_000 and counts["copies"] and counts["failed writes"]
+    assert counts["values"] > 10_000 and counts["copies"] and counts["failed writes"] and counts["lost disks"]
 
 
 @pytest.mark.soak

@@ -1,4 +1,6 @@
-"""Two voters exchange rows with three confined sites in random order (R10 j). Site 3 forges its shipments.
+"""Two voters exchange rows with three confined sites in random order (R10 j). Site 4 forges its shipments.
+
+Verdicts and new policies go through the log. Links are cut, and nodes crash.
 
 1. No site stores a row of another shop, and no voter takes a forged row of an honest shop.
 2. A written version stays until its holder replaces it, or a conflict log or a quarantine shows it.
@@ -6,6 +8,7 @@
 4. A conflict between the voters goes to the quarantine if a site has written one of its rows, and only then.
 """
 
+import shutil
 from contextlib import closing, suppress
 from dataclasses import replace
 from itertools import count
@@ -15,21 +18,44 @@ from unittest.mock import patch
 
 from confined_network import ConfinedNetwork
 
-from exdbsim.scenario import Scenario
+from exdbsim.scenario import Scenario, ScenarioNetwork
 from exdbsql.cluster.exchange import tasks
 from exdbsql.engine.replication import pieces
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.errors import ConflictError
 
-VOTERS, HONEST, FORGER = (0, 10), (1, 2), 3
+VOTERS, HONEST, FORGER = (0, 3), (1, 2), 4
+
+
+class ChainNetwork(ScenarioNetwork, ConfinedNetwork):
+    """Its nodes are durable."""
+
+    def start(self, node_id, engine):
+        self.scenario.equip(node_id, engine)
+        return super().start(node_id, engine, lambda: None)
+
+    def crash(self, node_id):
+        host, folder = self.hosts[node_id], self.folder / str(node_id)
+        left = shutil.copytree(
+            folder, self.folder / "left", ignore=shutil.ignore_patterns(host.engine.disk.folder.name)
+        )
+        self.connections[node_id].close()
+        shutil.rmtree(folder)
+        left.rename(folder)
+        self.lose(host)
+        self.open(node_id)
+        self.hosts[node_id].coordinator.settle_orphans()
 
 
 class Chain(Scenario):
+    ranks = 1, 0, 0, 1, 0
+
     def _open(self, folder):
         seed, self.versions, self.live = self.seed, count(1), set()
         self.key, rule = ("id", "shop, id")[seed % 2], ("error", "newest", "greatest(version)")[seed % 3]
         storage = "disk" if seed % 7 == 6 else "memory"
-        self.net = net = ConfinedNetwork(
+        self.net = net = ChainNetwork(
+            self,
             f"CREATE DISTRIBUTED TABLE t (id int, shop text, version int, PRIMARY KEY ({self.key}))"
             f" WITH (on_conflict = '{rule}', on_error = quarantine, storage = {storage})",
             "CREATE DISTRIBUTED TABLE stock (id int PRIMARY KEY, n int NOT NULL) WITH (counters = 'n')",
@@ -41,20 +67,21 @@ class Chain(Scenario):
             "CREATE POLICY own ON t USING (shop = current_user)",
             voters=VOTERS,
             sites=(*HONEST, FORGER),
-            folder=folder if storage == "disk" else None,
+            folder=folder,
         )
-        self.use_one_clock()
         self.keep = "target" if rule == "error" else None
-        exchange = net.hosts[FORGER].engine.exchange
-        read = exchange.read_changes
-        exchange.read_changes = lambda *arguments: (piece and self.forged(piece) for piece in read(*arguments))
         net.run(0, "INSERT INTO stock VALUES (1, 0)")
         return net
 
-    def use_one_clock(self):
-        clock = count(1_800_000_000_000_000, 100)
-        for host in self.net.hosts.values():
-            host.engine.clock_us = lambda: next(clock)
+    def equip(self, node, engine):
+        engine.clock_us = lambda: next(self.clock)
+        if node == FORGER:
+            read = engine.exchange.read_changes
+            engine.exchange.read_changes = lambda *arguments: (one and self.forged(one) for one in read(*arguments))
+
+    def execute(self, node, statement):
+        self.trace.append(f"{node} {statement}")
+        self.net.run(node, statement)
 
     def forged(self, piece):
         others = {host.engine.origin: 1 << 51 for host in self.net.hosts.values() if host.id != FORGER}
@@ -98,7 +125,7 @@ class Chain(Scenario):
 
     def exchange(self, node):
         kind = self.rng.choice(("scatter", "gather"))
-        peers = self.rng.sample(self.net.hosts[node].connected(), self.rng.choice((1, 1, 2)))
+        peers = self.rng.sample(sorted(self.net.hosts[node].neighbours()), self.rng.choice((1, 1, 2)))
         self.trace.append(f"{node} {kind} {peers}")
         self.net.hosts[node].begin(kind, None, peers, keep=self.keep and self.rng.choice((None, "source", "target")))
 
@@ -106,10 +133,10 @@ class Chain(Scenario):
         """Check rule 4 after all nodes agree."""
         net, author = self.net, self.rng.choice((0, 1))
         net.everywhere("ALTER TABLE note DISABLE ROW LEVEL SECURITY")
-        for node in (author, 10):
+        for node in (author, 3):
             net.run(node, f"INSERT INTO note VALUES (0, {node})")
         net.scatter(1, 0)
-        results = net.hosts[0].begin("gather", ["note"], [10])
+        results = net.hosts[0].begin("gather", ["note"], [3])
         net.settle()
         self.require(
             isinstance(results[0], ConflictError) == (author in VOTERS), f"a clash of node {author}: {results}"
@@ -119,9 +146,13 @@ class Chain(Scenario):
         self.trace.append(f"{node} sweeps")
         self.net.hosts[node].coordinator.sweep()
 
-    def renew_policy(self, node):
-        self.trace.append(f"{node} renews")
-        self.net.run(node, f"ALTER POLICY own ON t USING (shop = current_user AND id < {9 + next(self.versions)})")
+    def renew_policy(self, _):
+        condition = f"shop = current_user AND id < {9 + next(self.versions)}"
+        self.net.define(self.rng.choice(VOTERS), f"ALTER POLICY own ON t USING ({condition})")
+
+    def crash(self, node):
+        self.trace.append(f"{node} crashes")
+        self.net.crash(node)
 
     def check(self):
         found = set()
@@ -136,21 +167,20 @@ class Chain(Scenario):
 
     def converge(self):
         net = self.net
-        net.settle()
         self.trace.append("converging")
         for voter, other in (VOTERS, VOTERS[::-1]):
             net.hosts[voter].do("gather", ["stock"], [other])
-        self.require(net.run(0, "TABLE stock") == net.run(10, "TABLE stock"), "the counters of the voters differ")
+        self.require(net.run(0, "TABLE stock") == net.run(3, "TABLE stock"), "the counters of the voters differ")
         for _ in range(8):
             reports = [net.scatter(site, 0, keep=self.keep) for site in net.sites]
-            reports.append(net.gather(0, 10, keep=self.keep))
+            reports.append(net.gather(0, 3, keep=self.keep))
             net.hosts[0].do("resolve_quarantined", {"t": None}, None, keep="discard")
-            reports.append(net.gather(10, 0, keep=self.keep))
+            reports.append(net.gather(3, 0, keep=self.keep))
             reports += [net.gather(site, voter, keep=self.keep and "source") for site in HONEST for voter in VOTERS]
             self.check()
             if not any(one.taken for one in reports):
                 break
-        self.require(self.rows(0) == self.rows(10), "the voters differ")
+        self.require(self.rows(0) == self.rows(3), "the voters differ")
         for site in HONEST:
             self.require(
                 self.rows(site) == [row for row in self.rows(0) if row[1] == f"site{site}"], f"site {site} differs"
@@ -170,21 +200,24 @@ class Chain(Scenario):
             self.annotate: 10,
             self.exchange: 50,
             self.sweep: 5,
-            self.renew_policy: 5,
+            self.renew_policy: 2,
         }
 
     @patch.object(pieces, "PIECE_ROWS", 2)
     @patch.object(tasks, "TURN_ROWS", 2)
     @patch("exdbsql.cluster.threads.fibers.sleep", lambda seconds: None)
     def run(self):
-        actions = self.actions()
-        with TemporaryDirectory() as folder, closing(self._open(Path(folder))):
+        actions, self.clock = self.actions() | {self.crash: 2}, count(1_800_000_000_000_000, 100)
+        with (
+            TemporaryDirectory(dir="/dev/shm" if Path("/dev/shm").is_dir() else None) as folder,
+            closing(self._open(Path(folder))),
+        ):
+            self.consensus.begin_faults()
             for action in self.rng.choices(list(actions), list(actions.values()), k=100):
                 self.now += 1
                 action(self.rng.choice(list(self.net.hosts)))
-                for _ in range(self.rng.choice((2, 10, 200))):
-                    if events := self.net.events():
-                        self.rng.choice(events)()
+                self.net.proceed(self.rng.choice((2, 10, 200)))
                 self.check()
+            self.net.end_faults()
             self.converge()
         return self.counts

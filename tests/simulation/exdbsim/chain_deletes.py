@@ -7,20 +7,19 @@
 
 from contextlib import suppress
 
-from confined_network import ConfinedNetwork
-
-from exdbsim.chain import HONEST, VOTERS, Chain
+from exdbsim.chain import HONEST, VOTERS, Chain, ChainNetwork
 from exdbsql.schema.errors import ConflictError
 
 KEYS = 6
 
 
 class ChainDeletes(Chain):
-    keep = None
+    ranks, keep = (1, 0, 0, 1), None
 
     def _open(self, folder):
         self.prices = {}
-        self.net = net = ConfinedNetwork(
+        self.net = net = ChainNetwork(
+            self,
             "CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, price int) WITH (on_error = quarantine, on_conflict = newest)",
             "CREATE DISTRIBUTED TABLE stock (id int PRIMARY KEY, n int NOT NULL) WITH (counters = 'n')",
             "CREATE DISTRIBUTED TABLE sale (id int PRIMARY KEY) WITH (on_error = quarantine)",
@@ -30,12 +29,12 @@ class ChainDeletes(Chain):
             "GRANT ALL ON stock, line TO sites",
             voters=VOTERS,
             sites=HONEST,
+            folder=folder,
         )
-        self.use_one_clock()
         net.admit(2, relays=self.seed % 2 == 1)
         net.run(0, f"INSERT INTO sale SELECT generate_series(0, {KEYS})", "INSERT INTO line SELECT id, id FROM sale")
         net.run(0, "INSERT INTO stock VALUES (1, 0)", "INSERT INTO t TABLE sale", "DELETE FROM t")
-        net.scatter(0, 10, *HONEST)
+        net.scatter(0, 3, *HONEST)
         self.lines = net.run(0, "TABLE line")
         return net
 
@@ -74,12 +73,11 @@ class ChainDeletes(Chain):
 
     def converge(self):
         net = self.net
-        net.settle()
         for _ in range(2):
-            net.gather(10, *HONEST)
-            net.gather(0, 10, *HONEST)
+            net.gather(3, *HONEST)
+            net.gather(0, 3, *HONEST)
             net.hosts[0].do("resolve_quarantined", {"sale": None, "line": None}, None, keep="discard")
-            net.scatter(0, 10, *HONEST)
+            net.scatter(0, 3, *HONEST)
         expected = [sorted(self.prices.items()), [(1, self.counts["sold"])], self.lines]
         for node in net.hosts:
             found = [net.run(node, f"TABLE {table}") for table in ("t", "stock", "line")]

@@ -26,7 +26,7 @@ STEPS = 500
 class EvictionWorld(Scenario):
     """One seed. Odd seeds have a hub whose sites have no link to each other."""
 
-    schema, size = SCHEMA, len(NODES)
+    schema, ranks = SCHEMA, (1,) * len(NODES)
     conditions = None, lambda row: row[1] % 2 == 0
 
     def __init__(self, seed):

@@ -87,12 +87,15 @@ class Faults:
         victims = [n for n in world.nodes if n.up and n.durable and (not world.gentle or self.may_forget(n))]
         if victims:
             node = rng.choice(victims)
-            marker = node.marker
-            world.crash(node)
-            node.marker = marker
-            node.disk.erase()
-            world.say(f"{node.id} has lost its disk")
+            self.erase_disk(node)
             world.at(rng.choice((5, 100, 700)), lambda: world.start(node))
+
+    def erase_disk(self, node: SimNode) -> None:
+        marker = node.marker
+        self.world.crash(node)
+        node.marker = marker
+        node.disk.erase()
+        self.world.say(f"{node.id} has lost its disk")
 
     def may_fall(self, node: SimNode) -> bool:
         """Whether it surely comes back, by its disk or by the others."""
@@ -276,9 +279,11 @@ class Faults:
         """All are lost for good but one, which an operator tells to go on; the others begin anew and join it."""
         world = self.world
         able = [n for n in world.alive() if n.replica.core.phase in IN_CLUSTER and not n.replica.config.hub_only]
-        if not able:
-            return
-        node = world.rng.choice(able)
+        if able:
+            self.lose_all_but(world.rng.choice(able))
+
+    def lose_all_but(self, node: SimNode) -> None:
+        world = self.world
         for other in world.nodes:
             if other is not node:
                 world.crash(other)
@@ -288,3 +293,11 @@ class Faults:
                 other.members = tuple(Member(n.id, f"n{n.id}", n.rank) for n in (node, other))
         world.run_until(world.now + world.rng.randrange(1000))
         self._force(node)
+
+
+class LinkFaults(Faults):
+    """Only partitions and transfers of leadership."""
+
+    def __init__(self, world: World) -> None:
+        super().__init__(world)
+        self._acts = [self.split, self.split_one_way, self.hand_over, *[self.mend] * world.rng.choice((3, 10))]

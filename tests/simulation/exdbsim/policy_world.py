@@ -1,4 +1,4 @@
-"""Engines that resolve conflicts by a table's policy, with skewed clocks, overlapping exchanges and restarts.
+"""Engines that resolve conflicts by a table's policy, with skewed clocks, overlapping exchanges, cuts and restarts.
 
 A round makes random changes and exchanges. It then repeats one fixed order of exchanges around a ring, and checks:
 
@@ -10,41 +10,48 @@ A round makes random changes and exchanges. It then repeats one fixed order of e
 """
 
 from contextlib import ExitStack
+from functools import partial
 from itertools import count
 from unittest.mock import patch
 
 import exdbsql
 from exdbsim.checks import Violation
-from exdbsim.scenario import MemoryLog, Scenario
+from exdbsim.scenario import MemoryLog, Scenario, ScenarioNetwork
 from exdbsql.engine.durability import image
-from exdbsql.engine.mvcc.dots import version_vectors
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.tables import commit_dots
 from exdbsql.engine.replication import pieces, resolution
 from exdbsql.engine.replication.prepared_exchange import Incoming
 from exdbsql.engine.replication.resolution import Resolver
 from exdbsql.schema.distribution import hybrid_clock
-from exdbsql.schema.threads.steps import run_steps
 
 NODES, KEYS = 4, 4
 POLICIES = ("newest", "greatest(n)", "error")
+ALTER = "ALTER TABLE t SET (on_conflict = '{}')"
 
 
 class Node:
-    def __init__(self, number):
-        self.origin, self.clock_us, self.chunks, self.log = number, 0, [], MemoryLog()
-        self.id = number
+    def __init__(self, world, number):
+        self.world, self.id, self.policy = world, number, "error"
+        self.clock_us, self.chunks, self.log = 0, [], MemoryLog()
         self.start()
 
     def start(self):
         self.con = exdbsql.connect()
         self.con.autocommit = True
         self.engine = self.con.session.engine
-        self.origin += 1 << version_vectors.NODE_BITS
-        self.engine.origin, self.engine.clock_us = self.origin, lambda: self.clock_us
+        self.engine.clock_us = lambda: self.clock_us
         if self.chunks:
             image.load(self.engine, iter(self.chunks))
         self.log.recover(self.engine)
+        self.engine.exchange.finish = partial(self._finish, self.engine.exchange.finish)
+        self.host = self.world.network.start(self.id, self.engine, self.log.sync)
+
+    def _finish(self, finish, name, commits):
+        before, total = commits or self.state(), self.dots.conflicts.total
+        yield from finish(name, commits)
+        self.world.require(commits or self.state() == before, "an aborted exchange changed the state")
+        self.world.counts[self.policy] += self.dots.conflicts.total - total
 
     def checkpoint(self):
         with self.engine.commit_lock:
@@ -69,9 +76,8 @@ class Node:
 class PolicyWorld(Scenario):
     def __init__(self, seed):
         super().__init__(seed)
-        self.names = count()
-        self.nodes = [Node(number) for number in range(NODES)]
-        self.running, self.changes = [], []
+        self.ticks, self.network, self.changes = count(), ScenarioNetwork(self), []
+        self.nodes = [Node(self, number) for number in range(NODES)]
         self.policy, self.is_predictable = "error", True
 
     @patch("exdbsql.cluster.threads.fibers.sleep", lambda seconds: None)  # nothing happens between retries
@@ -90,12 +96,12 @@ class PolicyWorld(Scenario):
         rng = self.rng
         self.is_predictable, self.changes = rng.random() < 0.6, []
         self._set_policy(rng.choice(POLICIES[:2]))
+        self.consensus.begin_faults()
         events = [self._write, self._begin, self._advance, self._restart, Node.checkpoint, self._change_policy]
         for event in rng.choices(events, (12, 5, 10, 0.3, 0.3, not self.is_predictable), k=50):
             self.act(event, rng.choice(self.nodes))
-        while self.running:
-            self._advance(None)
-        if self.policy == "error":
+        self.network.end_faults()
+        if self.nodes[0].policy == "error":
             self._set_policy(rng.choice(POLICIES[:2]))
         self._come_to_rest()
         if self.is_predictable:
@@ -104,20 +110,28 @@ class PolicyWorld(Scenario):
     def _restart(self, node):
         before = node.state()
         node.close()
+        self.network.lose(node.host)
         node.start()
+        node.host.coordinator.settle_orphans()
         self.require(node.state() == before, "a restart changed the state")
 
-    def _change_policy(self, _):
-        self._set_policy(self.rng.choice(POLICIES))
+    def _change_policy(self, node):
+        policy = self.rng.choice(POLICIES)
+        self.may_fail |= policy == "error"
+        self.network.define(node.id, ALTER.format(policy))
 
     def _set_policy(self, policy):
-        self.policy = policy
-        for node in self.nodes:
-            node.con.execute(f"ALTER TABLE t SET (on_conflict = '{policy}')")
+        self.network.define(0, ALTER.format(policy))
+        self.network.end_faults()
+        self.policy, self.may_fail = policy, False
+
+    def execute(self, node_id, statement):
+        self.nodes[node_id].con.execute(statement)
+        self.nodes[node_id].policy = statement.split("'")[1]
 
     def _write(self, node):
         rng, key = self.rng, self.rng.randrange(KEYS)
-        node.clock_us = rng.choice((0, 2**50, 2**50)) + 100 * (next(self.names) + rng.randint(-20, 20))
+        node.clock_us = rng.choice((0, 2**50, 2**50)) + 100 * (next(self.ticks) + rng.randint(-20, 20))
         former, highest = node.rows.get(key), max(node.dots.vector.values(), default=0)
         row = None if former and rng.random() < 0.3 else (key, rng.choice((None, -1, 1)), rng.randrange(2))
         if self.is_predictable and self.policy != "newest":
@@ -132,42 +146,29 @@ class PolicyWorld(Scenario):
         except exdbsql.ConflictError:
             return
         origin, counter = node.dots.get(key)
-        self.require(self.policy != "newest" or counter >= node.clock_us, "a timestamp is before the clock")
+        self.require(node.policy != "newest" or counter >= node.clock_us, "a timestamp is before the clock")
         self.require(counter > highest or not hybrid_clock.is_timestamp(highest), "a timestamp precedes a known one")
         self.changes.append(((counter, origin) if self.policy == "newest" else row, key, row))
 
-    def _begin(self, target):
-        rng = self.rng
-        sources = rng.sample([node for node in self.nodes if node is not target], rng.choice((1, 1, 2, 3)))
+    def _begin(self, node):
+        rng, coordinator = self.rng, node.host.coordinator
+        peers = rng.sample(sorted(node.host.neighbours()), rng.choice((1, 1, 2, 3)))
         keep = None if self.is_predictable else rng.choice((None, None, None, "source", "target"))
-        self.running.append(self._exchange(sources, target, keep, commits=rng.random() < 0.9))
+        rng.choice((coordinator.gather, coordinator.scatter))(["t"], peers, self._ended, keep)
+
+    def _ended(self, result):
+        if isinstance(result, Exception) and not result.retryable:
+            self.require(self.may_fail and isinstance(result, exdbsql.ConflictError), f"an exchange fails: {result}")
 
     def _advance(self, _):
-        if self.running and not next(steps := self.rng.choice(self.running), False):
-            self.running.remove(steps)
-
-    def _exchange(self, sources, target, keep=None, commits=True):
-        name, wanted = str(next(self.names)), target.engine.exchange.vectors(["t"])
-        shipped = [(self.nodes.index(one), list(one.engine.exchange.read_changes(wanted))) for one in sources]
-        yield True
-        try:
-            run_steps(target.engine.exchange.prepare(name, shipped, keep))
-        except exdbsql.ConflictError as error:
-            self.require(error.retryable or self.policy == "error", "a conflict was not resolved")
-            return
-        run_steps(target.engine.exchange.keep(name))
-        yield True
-        before, total = target.state(), target.dots.conflicts.total
-        run_steps(target.engine.exchange.finish(name, commits))
-        self.require(commits or target.state() == before, "an aborted exchange changed the state")
-        self.counts[self.policy] += target.dots.conflicts.total - total
+        self.network.proceed(self.rng.choice((2, 6, 30)))
 
     def _come_to_rest(self):
         ring = self.rng.sample(self.nodes, NODES)
         pairs = self.rng.sample([(ring[at - 1], ring[at]) for at in range(NODES)], NODES)
         for _ in range(4 * NODES):
             for source, target in pairs:
-                list(self._exchange([source], target))
+                target.host.do("gather", ["t"], [source.id])
             if all(node.dots.vector == ring[0].dots.vector for node in ring):
                 self.require(all(node.state()[:2] == ring[0].state()[:2] for node in ring), "the nodes diverge")
                 return

@@ -1,22 +1,22 @@
 """Nodes draw keys from their ranges while they go offline, crash, lose their disks and return to older copies (R13).
 
-The nodes have real state machines, and apply one shared log at their own pace. Requests are delayed, reordered or lost.
+The engines are the state machines of the replicas. A forced recovery ends each seed.
 
 - No value is given twice. Only a setval that moves back releases the values that were given before it.
 - No value precedes a setval that its node has applied.
 - A durable node that has been in contact has values after a crash, without the log.
-- All nodes end with the same ledger.
+- Nodes at the same position have the same ledger.
 """
 
+from functools import partial
+
 from exdbsim.checks import Violation
-from exdbsim.engine_machine import dictionary_of
+from exdbsim.engine_machine import EngineMachine
 from exdbsim.scenario import Scenario
-from exdbsql.cluster.state_machine import Origin
-from exdbsql.engine.database import Database
+from exdbsql.cluster.replica.replica import Replica
 from exdbsql.replication.logged_sequences import SET
 from exdbsql.replication.ranges.grants import SEQUENCE_RANGES
 from exdbsql.replication.ranges.own_ranges import OwnRanges
-from exdbsql.replication.replicator import Replication
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.types import codec
 
@@ -39,40 +39,63 @@ class Disk:
         self.content = content
 
 
+class RangeMachine(EngineMachine):
+    def __init__(self, world, node_id):
+        self.world, self.schema = world, SCHEMA.format(world.sign)
+        super().__init__(node_id)
+
+    def apply(self, index, origin, command):
+        result = super().apply(index, origin, command)
+        self.world.require(not isinstance(result, Exception), f"entry {index} fails: {result}")
+        if (fields := codec.unpack(command))[0] == SET:
+            self.world.floors[index] = abs(fields[2] - fields[3])
+        return result
+
+    def _look(self):
+        """The tables stay empty."""
+
+    def digest(self):
+        return codec.pack([ledger.to_wire() for ledger in self.engine.sequences.ledgers.values()])
+
+
 class Node:
-    def __init__(self, world, node_id, disk, applied=0):
-        self.world, self.id, self.disk, self.cluster = world, node_id, disk, world.cluster
-        self.engine = Database(dictionary_of(SCHEMA.format(world.sign)), node_id=node_id)
-        self.machine = Replication(self.engine, node_id).log
-        self.machine.use_level(SEQUENCE_RANGES)
-        self.own = OwnRanges(self.engine, disk, lambda: self.cluster, lambda: None)
-        self.applied, self.sent = 0, []
-        self.apply(applied)
+    """One incarnation."""
+
+    def __init__(self, consensus, node_id, disk):
+        self.consensus, self.id, self.disk = consensus, node_id, disk
+        self.replica, self.machine = consensus.nodes[node_id].replica, consensus.nodes[node_id].machine
+        self.own = OwnRanges(self.machine.engine, disk, lambda: self.replica.core.cluster, lambda: None)
 
     @property
     def sequence(self):
-        return self.engine.dictionary.sequences["s"]
+        return self.machine.engine.dictionary.sequences["s"]
 
-    def apply(self, end=None):
-        for node_id, command in self.world.log[self.applied : end]:
-            self.applied += 1
-            assert not isinstance(self.machine.apply(self.applied, Origin(node_id, 1, 1), command), Exception)
+    def is_ready(self):
+        return self.replica.status().ready
 
-    def commit(self, command):
-        self.world.log.append((self.id, command))
-        self.apply()
+    def commit(self, *arguments, submit=Replica.submit):
+        outcomes = []
+        self.consensus.propose(self.id, submit, *arguments, done=outcomes.append)
+        self.consensus.wait(lambda: outcomes)
+
+    def catch_up(self):
+        self.commit(submit=Replica.submit_read_mark)
 
 
 class RangeWorld(Scenario):
+    ranks = 1, 1, 1
+
     def __init__(self, seed):
         super().__init__(seed)
-        self.sign = -1 if seed % 4 == 3 else 1
-        self.log, self.cluster, self.used, self.floors = [], 1, set(), [(0, 0)]
-        self.nodes = [Node(self, one, None if seed % 5 == 4 else Disk()) for one in range(3)]
+        self.sign, self.machine = -1 if seed % 4 == 3 else 1, partial(RangeMachine, self)
+        self.used, self.floors = set(), {0: 0}
+        self.nodes = [Node(self.consensus, one, None if seed % 5 == 4 else Disk()) for one in range(3)]
 
     def run(self):
-        common = [self.draw] * 8 + [self.ask, self.deliver, self.renew] * 3
-        faults = [self.crash, self.stop, self.wipe, self.fill_disk, self.return_to_copy, self.install_snapshot]
+        self.nodes[0].commit(SEQUENCE_RANGES, submit=Replica.submit_feature_level)
+        self.consensus.begin_faults()
+        common = [self.draw] * 8 + [self.ask, self.advance, self.renew] * 3
+        faults = [self.crash, self.stop, self.wipe, self.fill_disk, self.return_to_copy]
         for _ in range(100):
             self.act(self.rng.choice([*common, *faults, self.set, self.alter]), self.rng.choice(self.nodes))
         self.lose_the_end_of_the_log()
@@ -80,14 +103,11 @@ class RangeWorld(Scenario):
             self.renew(node)
             if node.disk is not None and not self.draw(self.crash(node)):
                 raise Violation(f"node {node.id} has no value offline")
-        for node in self.nodes:
-            node.apply()
-            if node.engine.sequences.ledgers != self.nodes[0].engine.sequences.ledgers:
-                raise Violation("the ledgers differ")
+        self.consensus.settle()
         return self.counts
 
     def draw(self, node, number=None):
-        floor = [value for index, value in self.floors if index <= node.applied][-1]
+        floor = [value for index, value in self.floors.items() if index <= node.machine.position][-1]
         drawn = [node.own.next(node.sequence) for _ in range(number or self.rng.choice((1, 5, 60)))]
         for value in filter(None, drawn):
             if value in self.used:
@@ -99,38 +119,40 @@ class RangeWorld(Scenario):
         return drawn[0]
 
     def ask(self, node):
-        node.apply()
-        if command := node.own.command():
-            node.sent.append(command)
+        if node.is_ready() and (command := node.own.command()):
+            self.consensus.propose(node.id, Replica.submit, command)
 
-    def deliver(self, node):
-        if node.sent:
-            self.log.append((node.id, node.sent.pop(self.rng.randrange(len(node.sent)))))
+    def advance(self, _):
+        self.consensus.advance(self.rng.choice((5, 20, 100)))
 
     def renew(self, node):
-        node.apply()
+        self.consensus.wait(node.is_ready)
         for _ in range(10):
             if (command := node.own.command()) is None:
                 return
             node.commit(command)
         raise Violation(f"node {node.id} asks for ever")
 
-    def start(self, node, disk, applied):
-        self.nodes[node.id] = Node(self, node.id, disk, applied)
+    def start(self, node, disk):
+        """The replica may forget that its last entries were committed."""
+        world = self.consensus
+        world.crash(world.nodes[node.id])
+        world.start(world.nodes[node.id])
+        self.nodes[node.id] = Node(world, node.id, disk)
         return self.nodes[node.id]
 
     def crash(self, node):
-        """The node may forget that its last entries were committed."""
-        return self.start(
-            node, node.disk, max(node.applied - self.rng.randrange(3), min(node.applied, self.floors[-1][0]))
-        )
+        return self.start(node, node.disk)
 
     def stop(self, node):
         node.own.close()
-        self.start(node, node.disk, node.applied)
+        self.crash(node)
 
     def wipe(self, node):
-        self.start(node, node.disk and Disk(), 0)
+        if self.consensus.mischief.may_forget(member := self.consensus.nodes[node.id]):
+            self.consensus.mischief.erase_disk(member)
+            self.start(node, node.disk and Disk())
+            self.counts["lost disks"] += 1
 
     def fill_disk(self, node):
         if node.disk is not None:
@@ -149,17 +171,13 @@ class RangeWorld(Scenario):
             copy = Disk(node.disk.content)
             self.draw(node)
             self.renew(node)
-            self.start(node, copy, None).own.save()
+            node = self.start(node, copy)
+            self.consensus.wait(node.is_ready)
+            node.own.save()
             self.counts["copies"] += 1
 
-    def install_snapshot(self, node):
-        source = self.nodes[node.id - 1]
-        source.apply()
-        node.machine.restore(source.machine.snapshot())
-        node.applied = source.applied
-
     def set(self, node):
-        node.apply()
+        node.catch_up()
         highest = max(map(abs, self.used), default=1)
         value, step = (
             self.rng.choice((1, self.rng.randint(1, highest), highest, highest + 300)),
@@ -167,21 +185,22 @@ class RangeWorld(Scenario):
         )
         node.commit(codec.pack([SET, node.sequence.id, value * self.sign + step, step]))
         self.used = {one for one in self.used if abs(one) <= value}
-        self.floors.append((len(self.log), value))
 
     def alter(self, node):
         node.commit(codec.pack(["ddl1", f"ALTER SEQUENCE s INCREMENT {self.sign * self.rng.choice((1, 2, 3))}"]))
 
     def lose_the_end_of_the_log(self):
         """Node 0 forces a recovery from an older log. The others keep their rows and disks, and join it."""
+        world = self.consensus
+        world.settle()
         self.renew(self.nodes[0])
-        kept = len(self.log)
+        world.cut |= {(0, 1), (1, 0), (0, 2), (2, 0)}
         for node in self.nodes[1:] * 2:
             self.draw(node, 200)
             self.renew(node)
-        del self.log[kept:]
-        self.cluster += 1
+        world.mischief.lose_all_but(world.nodes[0])
+        world.settle(forced=True)
         for node in self.nodes:
-            joined = self.start(node, node.disk, None)
+            joined = self.start(node, node.disk)
             self.renew(joined)
             self.draw(joined, 200)

@@ -31,12 +31,6 @@ class ReplicaNetwork(ScenarioNetwork):
         folder = self.root / f"copy{next(self.incarnations)}"
         return shutil.copytree(node.folder, folder, ignore=shutil.ignore_patterns(node.engine.disk.folder.name))
 
-    def step(self):
-        """Let one event happen. Return False at rest."""
-        if events := self.events():
-            self.scenario.rng.choice(events)()
-        return bool(events)
-
     def settle(self):
         while self.step():
             pass
@@ -44,10 +38,7 @@ class ReplicaNetwork(ScenarioNetwork):
     def restart(self, node, folder):
         """Replace a node by a new incarnation on `folder`. Its frames in flight are lost."""
         node.con.close()
-        for other in node.connected():
-            self.nodes[other].coordinator.peer_lost(node.id)
-            self.frames[other, node.id].clear()
-            self.frames[node.id, other].clear()
+        self.lose(node)
         self.nodes[node.id] = self._open(node.id, folder)
         self.nodes[node.id].coordinator.settle_orphans()
 

@@ -40,6 +40,7 @@ from exdbsim.regrets import Regrets
 from exdbsim.repairs import Repairs
 from exdbsim.sequence_world import SequenceWorld
 from exdbsim.sick_world import SickWorld
+from exdbsim.site_aborts import SiteAborts
 from exdbsim.staged_exchanges import StagedDurableExchanges, StagedExchanges
 from exdbsim.star import Star
 from exdbsim.with_health import with_health
@@ -106,6 +107,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "cascades": lambda seed, trace: CascadeWorld(seed),
     "chain": lambda seed, trace: Chain(seed),
     "chain-deletes": lambda seed, trace: ChainDeletes(seed),
+    "aborts": lambda seed, trace: SiteAborts(seed),
     "policies": lambda seed, trace: PolicyWorld(seed),
     "ranges": lambda seed, trace: RangeWorld(seed),
     "scopes": Wanderings,
