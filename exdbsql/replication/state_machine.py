@@ -291,10 +291,10 @@ class ReplicatedStateMachine:
                 self.watch_ids()
                 return Part()
             case [str(kind), str(text)] if kind in (text_ddl.STATEMENT, text_ddl.EXTENDED_STATEMENT):
-                self._before_ddl(index)
+                self._save_commit_index(index)
                 return with_room(partial(text_ddl.apply_statement, self._engine, index, kind, text))
             case [str(kind), bytes(token), *texts] if kind == text_ddl.TRANSACTION:
-                self._before_ddl(index)
+                self._save_commit_index(index)
                 return self._apply_commit(
                     index, origin, token, text_ddl.read_entry(self._engine, index, origin.node_id, texts)
                 )
@@ -302,18 +302,20 @@ class ReplicatedStateMachine:
 
     def _apply_to_sequences(self, index: int, origin: Origin, kind: str, arguments: list[Any]) -> object:
         node_id = origin.node_id if self._has_ranges else None
+        if kind == logged_sequences.SET and node_id == self._node_id:
+            self._save_commit_index(index)
         outcome = logged_sequences.apply(self._engine, index, kind, arguments, node_id)
         if kind not in (logged_sequences.TAKE, logged_sequences.RETURN):
             self.check_ranges()
         return outcome
 
-    def _before_ddl(self, index: int) -> None:
-        """A crash must not undo a REVOKE that has taken effect."""
+    def _save_commit_index(self, index: int) -> None:
+        """A crash must not undo a REVOKE that has taken effect, or a reset that takes this node's ranges back."""
         if self._storage is not None:
             self._storage.save_commit_index(index)
 
     def _apply_resolved(self, index: int, origin: Origin, token: bytes, ddl: bytes, rows: WriteSet) -> Error | None:
-        self._before_ddl(index)
+        self._save_commit_index(index)
         resolved = ResolvedDdl.from_bytes(ddl)
         if resolved.parts:
             parts = self._parts.take(resolved.rehearsal, sum(resolved.parts))

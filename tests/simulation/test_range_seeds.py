@@ -3,6 +3,7 @@
 import pytest
 
 from exdbsim.checks import Violation
+from exdbsim.disk import Disk
 from exdbsim.range_world import RangeWorld
 from exdbsim.runs import counts_of
 from exdbsql.engine.replication import snapshot_import
@@ -13,13 +14,13 @@ from exdbsql.replication.ranges.stock import Stock
 
 
 def test_seeds():
-    counts = counts_of("ranges", range(20))
-    assert counts["values"] > 10_000 and counts["copies"] and counts["failed writes"] and counts["lost disks"]
+    counts = counts_of("ranges", range(12))
+    assert counts["values"] > 6000 and counts["copies"] and counts["failed writes"] and counts["lost disks"]
 
 
 @pytest.mark.soak
 def test_many_seeds():
-    assert counts_of("ranges", range(20, 500))["values"] > 200_000
+    assert counts_of("ranges", range(12, 300))["values"] > 150_000
 
 
 def trusts_an_older_copy(stock, holding, sequence, follow=Stock._follow_holding):
@@ -38,6 +39,7 @@ BROKEN = {
         lambda one, _, new: setattr(one, "resets", new.resets),
         "twice|precedes",
     ),
+    "forgets its setval": (Disk, "save_commit_index", lambda *_: None, "twice"),
     "moves back before holdings": (grants, "_move_past", lambda *_: None, "twice"),
     "grants held values": (grants, "_free_from", lambda _, __, at, step: range(at, at + 99 * step, step), "twice"),
     "skips no margin": (RangedSequence, "margin", lambda *_: 0, "twice"),

@@ -1,10 +1,13 @@
 """The keys of LOCAL and DISTRIBUTED tables come from ranges of each node. Node 0 is a hub, and node 1 a site."""
 
 import shutil
+from contextlib import suppress
 
 import pytest
 
 import exdbsql
+from exdbsql.cluster.replica.replica import Replica
+from exdbsql.replication.ranges.own_ranges import OwnRanges
 from exdbsql.replication.ranges.range_file import NAME, RangeFile
 from exdbsql.replication.ranges.sizes import FIRST_RANGE, LARGEST_RANGE, ranged_sequences
 from exdbsql.replication.ranges.stock import stock_from_wire
@@ -126,6 +129,25 @@ def test_a_reset_into_the_range_of_another_node_repeats_no_key(made, reset):
     assert insert(made, 1) == [FIRST_RANGE + 1]
     everywhere(made, 1, reset)
     assert insert(made, 1) == [FIRST_RANGE + 2]
+
+
+def test_a_crash_right_after_setval_repeats_no_key(made, monkeypatch):
+    monkeypatch.setattr(OwnRanges, "save", lambda own: None)  # The crash precedes the work of the keeper's thread.
+    monkeypatch.setattr(OwnRanges, "command", lambda own: None)
+    monkeypatch.setattr(Replica, "last_save", lambda replica: None)
+    run(made, 1, f"SELECT setval('t_id_seq', {FIRST_RANGE})")
+    made.crash(1)
+    made.crash(0)
+    monkeypatch.undo()
+    made.start(1)
+    wait_ready = made.node(1).wait_ready
+    monkeypatch.setattr(made.node(1), "wait_ready", lambda timeout: wait_ready(0))
+    with suppress(exdbsql.NoQuorumError):
+        insert(made, 1)
+    monkeypatch.undo()
+    made.start(0)
+    made.ready()
+    assert insert(made, 1) == [FIRST_RANGE + 1]
 
 
 def test_a_local_table_restarts_on_any_node(made):

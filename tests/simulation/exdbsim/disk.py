@@ -59,6 +59,12 @@ class Disk:
         self.last_index = save.first_index + len(save.entries) - 1
         self.work()
 
+    def save_commit_index(self, index: int) -> None:
+        """As ``NodeStorage.save_commit_index``."""
+        if self._records and index > (last := self._records[-1]).committed:
+            self._records.append(Save(*last[:3], self.last_index + 1, (), None, index, last.cluster))
+            self._unsynced = None
+
     def _promises_nothing(self, save: Save) -> bool:
         same = bool(self._records) and self._records[-1][:3] == save[:3]
         return same and not save.entries and save.snapshot is None and save.first_index == self.last_index + 1

@@ -64,6 +64,7 @@ class Node:
     def __init__(self, consensus, node_id, disk):
         self.consensus, self.id, self.disk = consensus, node_id, disk
         self.replica, self.machine = consensus.nodes[node_id].replica, consensus.nodes[node_id].machine
+        self.machine.replication.log._save_commit_index = consensus.nodes[node_id].disk.save_commit_index
         self.own = OwnRanges(self.machine.engine, disk, lambda: self.replica.core.cluster, lambda: None)
 
     @property
@@ -95,7 +96,7 @@ class RangeWorld(Scenario):
         self.nodes[0].commit(SEQUENCE_RANGES, submit=Replica.submit_feature_level)
         self.consensus.begin_faults()
         common = [self.draw] * 8 + [self.ask, self.advance, self.renew] * 3
-        faults = [self.crash, self.stop, self.wipe, self.fill_disk, self.return_to_copy]
+        faults = [self.crash, self.stop, self.wipe, self.fill_disk, self.return_to_copy, self.set_and_crash]
         for _ in range(100):
             self.act(self.rng.choice([*common, *faults, self.set, self.alter]), self.rng.choice(self.nodes))
         self.lose_the_end_of_the_log()
@@ -176,15 +177,20 @@ class RangeWorld(Scenario):
             node.own.save()
             self.counts["copies"] += 1
 
-    def set(self, node):
+    def set(self, node, value=None):
         node.catch_up()
-        highest = max(map(abs, self.used), default=1)
-        value, step = (
-            self.rng.choice((1, self.rng.randint(1, highest), highest, highest + 300)),
-            node.sequence.increment,
-        )
+        highest, step = max(map(abs, self.used), default=1), node.sequence.increment
+        value = value or self.rng.choice((1, self.rng.randint(1, highest), highest, highest + 300))
         node.commit(codec.pack([SET, node.sequence.id, value * self.sign + step, step]))
         self.used = {one for one in self.used if abs(one) <= value}
+
+    def set_and_crash(self, node):
+        """The new value lies in the node's own range, so the node goes back to it."""
+        if last := self.draw(node, 1):
+            self.set(node, abs(last))
+            self.draw(node := self.crash(node))
+            self.renew(node)
+            self.draw(node, 30)
 
     def alter(self, node):
         node.commit(codec.pack(["ddl1", f"ALTER SEQUENCE s INCREMENT {self.sign * self.rng.choice((1, 2, 3))}"]))
