@@ -302,7 +302,10 @@ class NodeRecovery:
                     keys = [key for key, _ in made]
                     for part, rows in read_slices(store, keys, store.get_many):
                         changes: Changes = [(store, dict(zip(keys[part], rows, strict=True)))]
+                        is_recorded = engine.history.announce_local()
                         redo.rows(changes, engine.head[1], [(store, made[part])])
+                        if is_recorded:
+                            engine.history.add((), [(store, made[part])])
 
     def take_former_changes(self) -> list[LocalChange]:
         """Return and forget the changes to replicated tables that a member made while it was detached."""

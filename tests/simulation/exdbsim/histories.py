@@ -13,6 +13,7 @@ from unittest.mock import patch
 
 from exdbsim.checks import Violation
 from exdbsim.durable_machine import DurableMachine
+from exdbsim.placed_exchanges import PlacedExchanges
 from exdbsim.staged_exchanges import StagedDurableExchanges
 from exdbsql.engine.database import Database
 from exdbsql.engine.durability.history_replay import Player
@@ -167,3 +168,7 @@ class Histories(StagedDurableExchanges):
                 self.counts["consumed"] += 1
             except HistoryGapError:
                 self.counts["refused"] += 1
+
+
+class PlacedHistories(Histories, PlacedExchanges):
+    """The same with DISTRIBUTED tables and incoming rows on disk."""

@@ -24,7 +24,7 @@ from exdbsim.engine_machine import EngineMachine
 from exdbsim.evictions import CascadeWorld, EvictionWorld
 from exdbsim.exchange_world import ExchangeWorld
 from exdbsim.explorer import Wanderings
-from exdbsim.histories import Histories
+from exdbsim.histories import Histories, PlacedHistories
 from exdbsim.lock_world import LockWorld
 from exdbsim.long_snapshots import Backlogged, Cramped, MixedPlaces, Paced
 from exdbsim.machine import Machine, Model
@@ -79,6 +79,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "staged": lambda seed, trace: StagedExchanges(seed, trace=trace),
     "staged-durable": lambda seed, trace: StagedDurableExchanges(seed, trace=trace),
     "histories": Histories,
+    "placed-histories": PlacedHistories,
     "placed": lambda seed, trace: PlacedExchanges(seed, trace=trace),
     "placed-durable": lambda seed, trace: PlacedDurableExchanges(seed, trace=trace),
     "disks": lambda seed, trace: World(seed, trace=trace, disks=True),
