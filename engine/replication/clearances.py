@@ -14,7 +14,7 @@ because it cannot make complete shipments.
 The member may have changed the row before it cleared the tombstone. Rule 3 therefore counts only once this node has
 received all that the member had then, so that the conflict is noticed. The same holds for all rules if a tombstone can
 win a conflict and keep its dot. The losing change would otherwise revive the row on this node only. Changes that no
-member stores any more are not awaited.
+member stores any more are not awaited. A table with counters waits too, so that it can list the dropped amounts.
 
 Clearances are kept in memory, so the members need not be online together. A member that gets the row after all learns
 of the delete from a complete shipment (shipments.py).

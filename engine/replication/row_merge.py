@@ -32,7 +32,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, Protocol
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.dots.conflict_log import DISCARD, EVICTED, MERGE, POLICY, REINSERT
+from exdbsql.engine.mvcc.dots.conflict_log import AMOUNT, DISCARD, EVICTED, MERGE, POLICY, REINSERT
+from exdbsql.engine.mvcc.dots.tallies import Tally
 from exdbsql.engine.mvcc.dots.version_vectors import (
     Dots,
     branch_from,
@@ -53,7 +54,7 @@ from exdbsql.engine.replication.pieces import cost_of, piece_rows, pieces
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.engine.replication.quarantine import Withholding
 from exdbsql.engine.replication.resolution import KEEP_SOURCE, Resolution, Resolver, Version, are_separate_writes
-from exdbsql.engine.replication.sites.rights import SiteRights
+from exdbsql.engine.replication.sites.rights import SiteRights, row_of_key
 from exdbsql.engine.replication.sites.submissions import Submission
 from exdbsql.engine.replication.spilled_changes import Piece
 from exdbsql.engine.txn import constraints
@@ -318,7 +319,9 @@ class RowMerge:
             incoming.settled += not mine or mine[:2] != SETTLED_HERE
         dots = [SETTLED_HERE] * len(keys)
         if self._counting is not None:
-            dots = list(map(self._counting.overruling, self._target.dots_of(keys), (one[2:] for one in changes)))
+            for at, (change, mine) in enumerate(zip(changes, self._target.dots_of(keys), strict=True)):
+                dots[at] = self._counting.overruling(mine, change[2:])
+                self._log_amounts(change[0], mine, change[2:], Tally.of(dots[at]))
         incoming.add(Piece(keys, rows, dots))
         self._target.reserve(keys)
         self._pending.note_size(incoming, len(rows), cost := cost_of(rows))
@@ -403,6 +406,7 @@ class RowMerge:
             if (new := (*(SETTLED_HERE if was_settled else made.dot)[:2], made.tally.to_bytes())) != mine:
                 incoming.settled += made.dot == SETTLED_HERE and not was_settled
                 incoming.size += len(new[2])
+                self._log_amounts(key, mine, dot, made.tally)
                 try:
                     taken.append((key, made.row and counting.counters.with_values(made.row, made.tally), new))
                 except DataError as error:
@@ -508,6 +512,13 @@ class RowMerge:
     def _log_conflict(self, loser: Version, winner: Version, rule: str | None = None) -> None:
         if self._has_level_3:
             self._incoming.conflicts.add(self._resolver.describe(loser, winner, self._database.clock_us(), rule))
+
+    def _log_amounts(self, key: Key, mine: Dot | None, theirs: Dot, result: Tally) -> None:
+        """The deleting node thus lists each dropped amount once, whichever node has dropped it."""
+        if self._counting and mine and any(total.cleared_at for total in result.totals.values()):
+            row = row_of_key(self._store.definition, key)
+            if amounts := self._counting.counters.dropped(row, Tally.of(mine), result):
+                self._log_conflict(Version(amounts, theirs), Version(None, mine), AMOUNT)
 
     def _log_replaced(self, row: Version, blind: Version) -> None:
         self._incoming.replaced += 1

@@ -26,6 +26,9 @@ DELETE: Final = "delete"
 """The rule of a row whose counters were changed while another node deleted it."""
 MERGE: Final = "merge"
 """The rule of concurrent changes that gave equal rows."""
+AMOUNT: Final = "amount"
+"""The rule of changes of counters that do not count, because of a delete or discard that this node already had."""
+_WITHOUT_LOSER: Final = MERGE, AMOUNT
 
 
 class ResolvedConflict(NamedTuple):
@@ -83,7 +86,7 @@ class ConflictLog:
         self.total = total
         self._losers, self._merges = _Queue(), _Queue()
         for entry in entries:
-            (self._merges if _unpacked(entry).rule == MERGE else self._losers).append(entry)
+            (self._merges if _unpacked(entry).rule in _WITHOUT_LOSER else self._losers).append(entry)
 
     def _entries(self) -> list[bytes]:
         """The merges come first, so that a reader with a single queue drops them first."""
@@ -99,8 +102,8 @@ class ConflictLog:
         if len(entry) > MAX_ENTRY_BYTES:
             losing, winning = _shortened(conflict.losing_row), _shortened(conflict.winning_row)
             entry = pack(tuple(conflict._replace(losing_row=losing, winning_row=winning, json_columns=())))
-        (self._merges if conflict.rule == MERGE else self._losers).append(entry)
-        self.total += conflict.rule != MERGE
+        (self._merges if conflict.rule in _WITHOUT_LOSER else self._losers).append(entry)
+        self.total += conflict.rule not in _WITHOUT_LOSER
 
     def extend(self, other: "ConflictLog", knowledge: Knowledge) -> None:
         """Add the entries of another log, unless they are here already. Recovery can repeat the commit of an exchange."""

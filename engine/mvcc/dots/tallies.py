@@ -146,6 +146,14 @@ class Counters:
                 values[at] = column.type.coerce(int(value) if limits else row[at] if row[at] == value else value)
         return tuple(values)
 
+    def dropped(self, row: Row, former: Tally, tally: Tally) -> Row | None:
+        """Return `row` with the amounts that were cleared between two tallies of one edit, if there are any."""
+        values = list(row)
+        for number, at in enumerate(self._positions if former.edit == tally.edit else ()):
+            after, before = (_sum(total.cleared[number] for total in one.totals.values()) for one in (tally, former))
+            values[at] = EXACT.subtract(after, before)
+        return tuple(values) if any(values[at] for at in self._positions) else None
+
     def received(self, dot: Dot) -> Tally:
         """Return the tally of a dot from another node. Raises ProtocolError."""
         try:
