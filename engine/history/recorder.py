@@ -4,8 +4,9 @@ The log cannot serve these readers: it has entries that certification aborts, an
 
 1. A *run* is a series of segments with every node-local commit. It also has every replicated commit, except before a
    segment that `skips`. If a commit cannot be recorded, it still takes effect, and a new run begins.
-2. A commit reaches the files only after the log has it on disk, so no reader sees a commit that a crash undoes.
-3. A checkpoint becomes valid only after the files have all earlier commits on disk. Recovery records the later ones
+2. A commit reaches the files only after the log has it on disk, and a reader only after the files have it on disk. A
+   crash therefore changes neither the commits that a reader has seen nor their order.
+3. A checkpoint becomes valid only after the files have all earlier commits. Recovery records the later ones
    again. A replicated commit has its position, time and role from its entry, and another from a "stamp" record.
 4. Recovery continues a run only if the files reach the place that the checkpoint or a "history" record names, and have
    no node-local commit that the log lacks.
@@ -152,10 +153,8 @@ class History:
         return self.is_recording and run == self.place.run and not self.writer.has_failed(run)
 
     def flush(self, sync: bool = False) -> None:
-        """Make the earlier commits readable, and with `sync` durable. This needs no lock."""
+        """Make the earlier commits durable and readable. This needs no lock."""
         self.writer.flush()
-        if sync:
-            self._sync()
 
     def tick(self) -> None:
         """Record the sequences that have moved since the last commit. The caller holds no lock."""
@@ -331,17 +330,7 @@ class History:
         """Whether that checkpoint may become valid (rule 3). This needs no lock."""
         if waits:
             self.writer.flush()
-        if is_written := self.writer.written >= self._checkpoint_items:
-            self._sync()
-        return is_written
-
-    def _sync(self) -> None:
-        for last in self.files.own[-1:]:
-            try:
-                with suppress(FileNotFoundError):  # It has just been trimmed.
-                    self.files.sync(last.path)
-            except OSError as problem:
-                self.writer.fail(last.run, problem)
+        return self.writer.written >= self._checkpoint_items
 
     def open(self, data_folder: Path | None) -> None:
         """Begin the recovery of a durable database. A trial recovery gives no folder, and records nothing."""

@@ -10,13 +10,14 @@
 import os
 import shutil
 from collections.abc import Callable, Iterable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from itertools import islice
 from pathlib import Path
 from tempfile import mkdtemp
 from typing import IO, Final, NamedTuple
 
 from exdbsql.engine.history.records import HEADER, Position, framed, read_commits, read_frames
+from exdbsql.engine.log import lock_file
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import Error
 from exdbsql.schema.files.disk_sync import make_folder, sync_file, sync_folder
@@ -24,6 +25,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.codec import pack, unpack
 
 FORMAT: Final = 1
+_PREFIX: Final = "exdbsql-history-"
 
 
 class Mark(NamedTuple):
@@ -77,7 +79,7 @@ class SegmentFiles:
 
     def __init__(self) -> None:
         self.folder: Path | None = None
-        self.is_durable = False
+        self.is_durable, self._locks = False, ExitStack()
         self.own: tuple[Segment, ...] = ()
         self.copies: tuple[Segment, ...] = ()
 
@@ -98,7 +100,10 @@ class SegmentFiles:
 
     def path(self, name: str) -> Path:
         """Return the path of a file, and create the folder."""
-        self.folder = self.folder or Path(mkdtemp(prefix="exdbsql-history-"))
+        if self.folder is None:
+            self.folder = Path(mkdtemp(prefix=_PREFIX))
+            self._locks.callback(os.close, lock_file.lock(self.folder))
+            _remove_abandoned_folders(self.folder)
         if not self.folder.exists():
             make_folder(self.folder)
         return self.folder / name
@@ -127,7 +132,6 @@ class SegmentFiles:
         """Start a segment."""
         last, follows = self.own[-1] if self.own else None, mark.position.number
         if last is not None and last.run == mark.run:
-            self.sync(last.path)
             follows = last.end.number
         place = [FORMAT, mark.run, f"{mark.cluster:x}", node, follows, *mark.position, mark.time_us]
         frames = [framed(HEADER, pack(one)) for one in (place, dictionary_to_wire(definitions))]
@@ -142,6 +146,7 @@ class SegmentFiles:
                 file.seek(last.size)
                 file.writelines(frames)
                 size = file.tell()
+            self.sync(last.path)
         except BaseException:
             os.truncate(last.path, last.size)
             raise
@@ -170,8 +175,20 @@ class SegmentFiles:
     def remove(self) -> None:
         """Delete all files."""
         self.own = self.copies = ()
+        self._locks.close()
         if self.folder is not None:
             shutil.rmtree(self.folder, ignore_errors=True)
+        if not self.is_durable:
+            self.folder = None
+
+
+def _remove_abandoned_folders(own: Path) -> None:
+    """Delete the temporary folders of this user's killed processes. A folder is locked before it gets a segment."""
+    for folder in own.parent.glob(f"{_PREFIX}*"):
+        with suppress(OSError, Error):
+            if folder.lstat().st_uid == own.stat().st_uid and any(folder.glob("*.segment")):
+                os.close(lock_file.lock(folder))
+                shutil.rmtree(folder)
 
 
 def _read_header(path: Path) -> Segment:
@@ -202,4 +219,5 @@ def _with_end(segment: Segment, following: Segment | None) -> Segment:
         if following is not None and following.follows != end.number:
             raise ValueError(f"{segment.path} is incomplete")
         file.truncate(size)
+        sync_file(file.fileno())
     return segment._replace(end=end, end_us=end_us, size=size)

@@ -14,6 +14,7 @@ from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.history import encoding, recorder, writer
 from exdbsql.engine.history.reader import HistoryGapError, Reader
 from exdbsql.engine.history.recorder import ARCHIVE, History
+from exdbsql.engine.history.segments import SegmentFiles
 from exdbsql.engine.log.redo import Redo
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn.large import publication
@@ -28,7 +29,7 @@ class Recorded:
         self.folder, self.place = folder / "data", place
         self.open()
         self.start = self.mark()
-        self.history.flush(sync=True)
+        self.history.flush()
         self.history.trim()
 
     def open(self):
@@ -220,3 +221,16 @@ def test_the_files_go_with_the_last_reader(recorded):
     recorded.run("CREATE TABLE t (id int)")
     recorded.history.flush()
     assert not (recorded.folder / "history").exists()
+
+
+def test_only_abandoned_temporary_folders_are_deleted(tmp_path, monkeypatch):
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    running, killed, new = SegmentFiles(), SegmentFiles(), SegmentFiles()
+    running.create("1.segment", ())
+    killed.create("1.segment", ())
+    killed._locks.close()
+    new.create("1.segment", ())
+    assert set(tmp_path.iterdir()) == {running.folder, new.folder}
+    running.remove()
+    new.remove()
+    assert not any(tmp_path.iterdir())
