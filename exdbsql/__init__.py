@@ -13,9 +13,9 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from exdbsql.api import discover, init_runtime, load_dictionary, open_database, restore
-    from exdbsql.backup.information import BackupInfo
-    from exdbsql.backup.verify import Verification, verify
+    from exdbsql.api import discover, init_runtime, load_dictionary, open_database, restore, verify
+    from exdbsql.backup.information import ArchiveParams, BackupInfo
+    from exdbsql.backup.verify import Verification
     from exdbsql.cluster.information import ClusterInfo, ExchangeReport, MemberInfo, NodeInfo, QuorumReport
     from exdbsql.cluster.parameters import ClusterNodeParams, ClusterParams, ClusterWindow, ModeMask
     from exdbsql.common.notifications import Notification
@@ -85,6 +85,7 @@ __all__ = [
     "ROWID",
     "START_DETACHED",
     "STRING",
+    "ArchiveParams",
     "AsyncConnection",
     "AsyncCursor",
     "BackupInfo",

@@ -1,4 +1,4 @@
-"""Entry points: `init_runtime`, `load_dictionary`, `open_database`, `restore` and `discover`.
+"""Entry points: `init_runtime`, `load_dictionary`, `open_database`, `restore`, `verify` and `discover`.
 
 `init_runtime` declares the kinds of database that the process uses. Later calls are checked against it, so that an
 application never gets an in-memory database instead of a durable one.
@@ -7,17 +7,18 @@ Transaction managers other than MVCC raise NotSupportedError.
 """
 
 from dataclasses import dataclass
+from datetime import datetime
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, Literal, cast, get_args, overload
+from typing import TYPE_CHECKING, Any, Final, Literal, cast, get_args, overload
 
 import platformdirs
 
 from exdbsql.backup.encryption import Keys
 from exdbsql.backup.files import as_path
 from exdbsql.backup.in_memory import StagedBackup, open_staged
-from exdbsql.backup.information import BackupInfo, PathName, Place, Progress
-from exdbsql.backup.restore import Destination, restore_backup, warn_of_unused_data
+from exdbsql.backup.information import ArchiveParams, BackupInfo, PathName, Place, Progress, archive_params
+from exdbsql.backup.restore import Destination, warn_of_unused_data
 from exdbsql.cluster.host.duplicate_id import refuse_duplicate_id
 from exdbsql.cluster.host.incarnations import usable
 from exdbsql.cluster.host.node import ClusterNode
@@ -54,6 +55,9 @@ from exdbsql.schema.model import dictionary as model
 from exdbsql.schema.model.table import StorageOption, TableKind
 from exdbsql.server import name_lock
 from exdbsql.server.shared_database import SharedDatabase, Wanted, open_shared
+
+if TYPE_CHECKING:
+    from exdbsql.backup.verify import Verification
 
 TRANSACTION_MANAGERS: Final = ("mvcc", "mursiw", "exclusive")
 
@@ -141,6 +145,7 @@ def open_database(
     *,
     check_node_id: bool = False,
     storage: StorageOption = "auto",
+    archive: PathName | ArchiveParams | None = None,
 ) -> Database: ...
 
 
@@ -156,6 +161,7 @@ def open_database(
     state_dir: str | Path | None = None,
     check_node_id: bool = False,
     storage: StorageOption = "auto",
+    archive: PathName | ArchiveParams | None = None,
 ) -> SharedDatabase: ...
 
 
@@ -171,6 +177,7 @@ def open_database(
     *,
     check_node_id: bool = False,
     storage: StorageOption = "auto",
+    archive: PathName | ArchiveParams | None = None,
 ) -> Database | SharedDatabase: ...
 
 
@@ -185,6 +192,7 @@ def open_database(
     *,
     check_node_id: bool = False,
     storage: StorageOption = "auto",
+    archive: PathName | ArchiveParams | None = None,
 ) -> Database | SharedDatabase:
     """Open a database.
 
@@ -203,6 +211,7 @@ def open_database(
         check_node_id: first ask the running members whether the node ID is in use. Otherwise `listen()` reports that.
         storage: the place of the tables that do not name one. With "auto", a durable database moves the largest tables
             to disk when they outgrow a third of `db_segment_size`, or 1 GB.
+        archive: the folder or URL to which backups and commits are archived continuously.
 
     Raises:
         DuplicateNodeIdError: `check_node_id` is set, and a running node has this ID.
@@ -239,18 +248,22 @@ def open_database(
         refuse_url("state_dir", state_dir)
     elif is_disk:  # The name is then part of the path.
         refuse_url("dbname", dbname)
-    memory_limit = _memory_limit(db_segment_size)
+    memory_limit, archive = _memory_limit(db_segment_size), archive_params(archive)
     if is_shm:
         if not runtime.is_shm:
             raise InvalidParameterError("is_shm: init_runtime() was called without is_shm=True")
         wanted = Wanted(dictionary, None if clusterParams is None else clusterParams.nodeId, is_disk)
         private = partial(open_database, dbname, dictionary, clusterParams, is_disk, False, db_segment_size, state_dir)
-        return open_shared(dbname, wanted, partial(private, check_node_id=check_node_id, storage=storage))
+        return open_shared(
+            dbname, wanted, partial(private, check_node_id=check_node_id, storage=storage, archive=archive)
+        )
     if check_node_id and clusterParams is not None:
         refuse_duplicate_id(clusterParams)
     open_it = open_durable if is_disk else open_in_memory
     settings = None if storage == "auto" else StorageSettings(storage)
-    return open_it(dbname, dictionary, clusterParams, state_dir, memory_limit, runtime.is_debug, settings)
+    database = open_it(dbname, dictionary, clusterParams, state_dir, memory_limit, runtime.is_debug, settings)
+    database.start_archive(archive)
+    return database
 
 
 def open_in_memory(
@@ -441,11 +454,14 @@ def restore(
     node: int | None = None,
     progress: Progress | None = None,
     identity: PathName | None = None,
+    to: str | datetime | None = None,
+    before: str | int | None = None,
+    timeline: str | None = None,
 ) -> BackupInfo:
-    """Create a standalone database, or one node of a new cluster, from a backup.
+    """Create a standalone database, or one node of a new cluster, from a backup or an archive.
 
     Args:
-        path: the path, URL or open file of the backup.
+        path: the path, URL or open file of the backup, or the folder or URL of the archive.
         state_dir, dictionary, clusterParams, is_disk: the values that `open_database` will get. With only `state_dir`,
             the result is a directory for `connect`.
         token: for a cluster, a text that is the same on all nodes and differs from that of every earlier restore.
@@ -453,6 +469,8 @@ def restore(
             wrote the backup.
         progress: receives the number of rows written and the total.
         identity: the file with the age secret key of an encrypted backup.
+        to, before: the time to restore from an archive, or the commit before which to stop. The default is its end.
+        timeline: chooses among the databases of an archive.
 
     Raises:
         OperationalError: the backup is damaged (XX001), the directory has data (55000), or a disk operation failed.
@@ -465,7 +483,42 @@ def restore(
         raise InvalidParameterError(f"dictionary: expected a Dictionary, got {type(dictionary).__name__}")
     params = None if clusterParams is None else usable(clusterParams)
     destination = Destination(as_path(state_dir, "state_dir"), dictionary, params, is_disk)
-    return restore_backup(path, [destination], token, node, progress, Keys(identity=identity))
+    from exdbsql.archive.restore import restore_place
+    from exdbsql.archive.targets import Moment
+
+    moment = Moment(to, before, timeline)
+    return restore_place(path, moment, Keys(identity=identity), [destination], token, node, progress)
+
+
+def verify(
+    path: Place,
+    *,
+    digests: bool = False,
+    replay: bool = True,
+    progress: Progress | None = None,
+    identity: PathName | None = None,
+) -> "Verification":
+    """Check a backup file, an archive, a data directory or a node's state directory, without changing it.
+
+    Args:
+        path: a directory, an archive, or the path, URL or open file of a backup. The database may be running.
+        digests: also compute the table digests of a backup.
+        replay: also recover a data directory into memory. Otherwise only its records are checked.
+        progress: receives rows for a backup, and bytes for a directory.
+        identity: the file with the age secret key of an encrypted backup.
+
+    Raises:
+        OperationalError: something is damaged (XX001) or unreadable (58030), or there is no database (58P01).
+    """
+    from exdbsql.archive.reading import archive_at
+    from exdbsql.archive.verify import verify_archive
+    from exdbsql.backup.verify import verify_place
+
+    if (store := archive_at(path, keys := Keys(identity=identity))) is None:
+        return verify_place(path, digests, replay, progress, keys)
+    if digests:
+        raise InvalidParameterError("digests: an archive has no table digests")
+    return verify_archive(store, progress)
 
 
 def discover(

@@ -10,6 +10,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from exdbsql.backup.information import ArchiveParams, PathName, archive_params
 from exdbsql.cluster.parameters import check_bool
 from exdbsql.common.address import is_remote_target
 from exdbsql.dbapi.connection import Connection
@@ -20,7 +21,9 @@ if TYPE_CHECKING:
     from exdbsql.dbapi.async_connection import AsyncConnection
 
 
-def connect(target: str | Path | None = None, *, plain_values: bool = False) -> Connection:
+def connect(
+    target: str | Path | None = None, *, plain_values: bool = False, archive: PathName | ArchiveParams | None = None
+) -> Connection:
     """Open a connection.
 
     Args:
@@ -30,6 +33,7 @@ def connect(target: str | Path | None = None, *, plain_values: bool = False) -> 
             ``exdb:///NAME`` connects to a database opened with ``is_shm=True``. A directory path opens a
             durable database (:mod:`exdbsql.database.folders`).
         plain_values: return dict, list, str and timedelta in place of the database's own classes.
+        archive: the folder or URL to which an embedded database archives backups and commits continuously.
 
     Raises:
         InterfaceError: the target is invalid.
@@ -37,13 +41,15 @@ def connect(target: str | Path | None = None, *, plain_values: bool = False) -> 
             (58030).
     """
     check_bool("plain_values", plain_values)
-    connection = _connect(target)
+    connection = _connect(target, archive_params(archive))
     connection.plain_values = plain_values
     return connection
 
 
-def _connect(target: str | Path | None) -> Connection:
+def _connect(target: str | Path | None, archive: ArchiveParams | None) -> Connection:
     if isinstance(target, str) and is_remote_target(target):
+        if archive is not None:
+            raise InterfaceError("archive: a server takes this setting from its configuration")
         _load("exdbsql.client.remote_session")
         from exdbsql.client.remote_session import connect_remote
 
@@ -52,10 +58,10 @@ def _connect(target: str | Path | None) -> Connection:
     from exdbsql.database.folders import TARGETS, connect_folder, connect_private
 
     if target is None or target == "":
-        return connect_private()
+        return connect_private(archive)
     if not isinstance(target, str | Path):
         raise InterfaceError(f"target: expected text or a path, got {type(target).__name__} {target!r}", hint=TARGETS)
-    return connect_folder(target)
+    return connect_folder(target, archive)
 
 
 @cache
@@ -64,10 +70,12 @@ def _load(module: str) -> None:
         import_module(module)
 
 
-async def connect_async(target: str | Path | None = None, *, plain_values: bool = False) -> AsyncConnection:
+async def connect_async(
+    target: str | Path | None = None, *, plain_values: bool = False, archive: PathName | ArchiveParams | None = None
+) -> AsyncConnection:
     """A connection for the tasks of the running event loop; arguments and errors are those of :func:`connect`."""
     import asyncio
 
     from exdbsql.dbapi.async_connection import AsyncConnection
 
-    return AsyncConnection(await asyncio.to_thread(connect, target, plain_values=plain_values))
+    return AsyncConnection(await asyncio.to_thread(connect, target, plain_values=plain_values, archive=archive))

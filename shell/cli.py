@@ -21,6 +21,7 @@ from exdbsql.shell.subcommands.backup import backup, restore, salvage, verify
 from exdbsql.shell.subcommands.confine import confine
 from exdbsql.shell.subcommands.dump import dump
 from exdbsql.shell.subcommands.exits import or_exit
+from exdbsql.shell.subcommands.history import history
 from exdbsql.shell.subcommands.importing import import_
 from exdbsql.shell.subcommands.init import init
 from exdbsql.shell.subcommands.paths import LocalPath
@@ -128,10 +129,17 @@ def demo() -> None:
     "-p", "--port", type=click.IntRange(0, 65535), metavar="N", help="SQL port; 0 takes a free one.  [default: 5500]"
 )
 @click.option("--schema", metavar="FILE", type=LocalPath(), help="SQL script for a new database.")
+@click.option("--archive", metavar="URL", help="Archive backups and commits to this folder or object store.")
 @click.option("-c", "--config", metavar="FILE", type=LocalPath(), help="A node's TOML file, instead of DIR.")
 @click.option("--until-eof", is_flag=True, help="Also stop when standard input closes, as a parent's pipe does.")
 def serve(
-    folder: Path | None, listen: str | None, port: int | None, schema: Path | None, config: Path | None, until_eof: bool
+    folder: Path | None,
+    listen: str | None,
+    port: int | None,
+    schema: Path | None,
+    archive: str | None,
+    config: Path | None,
+    until_eof: bool,
 ) -> None:
     """Run a server until Ctrl-C, SIGTERM or SIGHUP.
 
@@ -142,6 +150,8 @@ def serve(
     """
     if config is not None and (folder, listen, port, schema) != (None, None, None, None):
         raise click.UsageError("-c cannot be combined with DIR, --listen, --port or --schema")
+    if config is not None and archive is not None:
+        raise click.UsageError("with -c, set url in the [archive] section, or EXDBSQL_ARCHIVE_URL")
     if config is None and folder is None:
         raise click.UsageError("give a directory (exdbsql serve ./data) or a configuration (exdbsql serve -c FILE)")
     from exdbsql.daemon.standalone import serve_folder
@@ -149,7 +159,7 @@ def serve(
     if config is not None:
         _serve_node(config, until_eof=until_eof)
     elif folder is not None:
-        or_exit(lambda: serve_folder(folder, port, schema, listen=listen, until_eof=until_eof))
+        or_exit(lambda: serve_folder(folder, port, schema, listen=listen, archive=archive, until_eof=until_eof))
 
 
 def _serve_node(config: Path, *, until_eof: bool = False) -> None:
@@ -266,6 +276,7 @@ main.add_command(init)
 main.add_command(confine)
 main.add_command(status)
 main.add_command(backup)
+main.add_command(history)
 main.add_command(restore)
 main.add_command(verify)
 main.add_command(salvage)

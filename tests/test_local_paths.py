@@ -125,6 +125,8 @@ def serve(**options):
 
 CALLS = {
     ("backup", "path"): lambda url: exdbsql.connect().backup(url),
+    ("connect", "archive"): lambda url: exdbsql.connect(archive=url),
+    ("open_database", "archive"): lambda url: exdbsql.open_database("d", schema(), archive=url),
     ("connect", "target"): lambda url: exdbsql.connect(Path(url)),
     ("connect", "sslrootcert"): lambda url: exdbsql.connect(f"exdb://127.0.0.1:1/?sslrootcert={url}"),
     ("load_dictionary", "schema"): exdbsql.load_dictionary,

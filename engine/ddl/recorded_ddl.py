@@ -25,7 +25,8 @@ def recorded_ddl(resolved: ResolvedDdl, schema_change: SchemaChange) -> Ddl:
             converted = partial(_converted, old, new.definition, change.mapping)
             old_rows[new] = new.get_many if change.has_new_keys else converted
     emptied = [change.table_id for change in resolved.tables if change.is_emptied]
-    return Ddl(lambda: [resolved.to_bytes(), pack(delta_to_wire(resolved.delta)), emptied], old_rows)
+    lost = [(old.name, old.count()) for old in schema_change.dropped if old.definition.id in emptied]
+    return Ddl(lambda: [resolved.to_bytes(), pack(delta_to_wire(resolved.delta)), emptied, sorted(lost)], old_rows)
 
 
 def _no_rows(keys: Sequence[Key], _: int) -> list[Row | None]:

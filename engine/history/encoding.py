@@ -29,7 +29,7 @@ class Ddl(NamedTuple):
     old_rows: Mapping[StoredTable, OldRows]
 
 
-NO_DDL: Final = Ddl(lambda: [b"", b"", ()], {})
+NO_DDL: Final = Ddl(lambda: [b"", b"", (), ()], {})
 
 
 class TableChanges(NamedTuple):

@@ -66,6 +66,7 @@ class Commit(NamedTuple):
         dots: the encoded dots and merges, as in a redo record, or b"".
         ddl, delta: the encoded `ResolvedDdl` and its `Delta`, or b"".
         emptied: the IDs of the tables that it empties before it changes rows.
+        emptied_rows: their stored names, and the numbers of rows that they had.
         tables: the ID, the stored name, and the numbers of inserted, updated and deleted rows.
         start, end: its offsets in `file`.
     """
@@ -79,6 +80,7 @@ class Commit(NamedTuple):
     ddl: bytes
     delta: bytes
     emptied: Sequence[int]
+    emptied_rows: Sequence[tuple[str, int]]
     tables: Sequence[tuple[int, str, int, int, int]]
     inner_parts: bytes
     file: IO[bytes]

@@ -1,13 +1,16 @@
 """Values that describe backups to applications and to monitoring."""
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from datetime import datetime
-from typing import BinaryIO
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING, BinaryIO
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.errors import InvalidParameterError, OperationalError
+
+if TYPE_CHECKING:
+    from exdbsql.backup.stores import Store
 
 PathName = str | os.PathLike[str]
 Place = PathName | BinaryIO
@@ -52,6 +55,67 @@ class ScheduleStatus:
     last_error: str | None = None
     successes: int = 0
     failures: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class ArchiveParams:
+    """The settings of continuous archiving.
+
+    Attributes:
+        url: a folder, or the URL of an object store.
+        retention: the period within which every moment can be restored.
+        backup_interval: the time between backups. The retention limits it.
+        recipients: the age public keys for which the archive is encrypted.
+        history_limit: the most bytes of commits that wait on the node. The default is 4 GB.
+    """
+
+    url: PathName
+    retention: timedelta = timedelta(days=7)
+    backup_interval: timedelta = timedelta(days=1)
+    recipients: str | Sequence[str] = ()
+    history_limit: int | None = None
+
+    def __post_init__(self) -> None:
+        for name in ("retention", "backup_interval"):
+            if not isinstance(value := getattr(self, name), timedelta) or value <= timedelta():
+                raise InvalidParameterError(f"{name}: expected a positive timedelta, got {value!r}")
+        if (limit := self.history_limit) is not None and (type(limit) is not int or limit < 1):
+            raise InvalidParameterError(f"history_limit: expected bytes, got {limit!r}")
+        archive_store(self)
+
+
+def archive_store(params: ArchiveParams) -> "Store":
+    """Check the location and the keys, without contacting the store."""
+    from exdbsql.backup.encryption import Keys
+    from exdbsql.backup.stores import open_store
+
+    return open_store(params.url, Keys(params.recipients), "archive")
+
+
+def archive_params(given: PathName | ArchiveParams | None) -> ArchiveParams | None:
+    """Check an `archive` argument."""
+    return given if isinstance(given, ArchiveParams | None) else ArchiveParams(given)
+
+
+@dataclass(frozen=True, slots=True)
+class ArchiveStatus:
+    """The state of a node's archiving. Times are seconds since the epoch.
+
+    Attributes:
+        lag_s: the time since the archive last had all commits of the node, or 0 if it has them now.
+        gap_start, gap_end: the last gap. It has no end until a new backup is stored.
+    """
+
+    url: str | None
+    timeline: str = ""
+    lag_s: float = 0.0
+    last_backup: float | None = None
+    gaps: int = 0
+    gap_start: float | None = None
+    gap_end: float | None = None
+    failures: int = 0
+    is_failing: bool = False
+    last_error: str | None = None
 
 
 def canceled() -> OperationalError:

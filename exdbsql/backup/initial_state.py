@@ -35,8 +35,13 @@ _TERM: Final = 1
 
 def whole_image(backup: BackupFile, node_id: int) -> Iterator[bytes]:
     """The image of a standalone database with the rows of one node."""
+    return image_of(backup, (REPLICATED, node_id))
+
+
+def image_of(backup: BackupFile, sections: Iterable[int]) -> Iterator[bytes]:
+    """The image of all definitions, with the rows of some sections."""
     yield from _definitions(backup, image.FORMAT, 0)
-    yield from _rows(backup, (REPLICATED, node_id))
+    yield from _rows(backup, sections)
 
 
 def own_image(backup: BackupFile, node_id: int) -> Iterator[bytes]:

@@ -50,12 +50,16 @@ def restore_backup(
     node: int | None,
     progress: Progress | None,
     keys: Keys | None = None,
+    state_id: bytes = b"",
 ) -> BackupInfo:
-    """Create the destinations, and remove them after an error. See :func:`exdbsql.restore`."""
+    """Create the destinations, and remove them after an error. See :func:`exdbsql.restore`.
+
+    `state_id` identifies the replicated state in place of the file's digest, if each node has made its own file.
+    """
     for destination in destinations:
-        _check(destination, token, node)
+        check_destination(destination, token, node)
     with open_backup(path, progress, keys) as backup, ExitStack() as folders:
-        info = backup.manifest.info
+        info, backup.digest = backup.manifest.info, state_id or backup.digest
         if node is not None and node not in info.nodes:
             known = ", ".join(map(str, info.nodes))
             raise InvalidParameterError(f"the backup has no rows of node {node}", hint=f"It has these nodes: {known}.")
@@ -77,7 +81,8 @@ def warn_of_unused_data(state_dir: Path, params: ClusterParams, *, is_disk: bool
             log.warning("this node ignores %s, which was written for another value of is_disk; %s", other, advice)
 
 
-def _check(destination: Destination, token: str, node: int | None) -> None:
+def check_destination(destination: Destination, token: str, node: int | None) -> None:
+    """Raise the errors that do not depend on the backup."""
     params = destination.params
     _require_empty(destination.folder)
     if params is None:

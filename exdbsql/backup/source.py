@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import secrets
 import time
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import ExitStack, closing, suppress
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
 
@@ -19,7 +20,7 @@ from exdbsql.backup.file_format import (
     encode,
     info_to_bytes,
 )
-from exdbsql.backup.information import BackupInfo, ScheduleStatus, canceled
+from exdbsql.backup.information import ArchiveStatus, BackupInfo, ScheduleStatus, canceled
 from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.image import OWN, image
@@ -32,6 +33,7 @@ from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.codec import pack
 
 if TYPE_CHECKING:
+    from exdbsql.engine.history.segments import Mark
     from exdbsql.replication.replicator import Replication
 
 PIECE_BYTES: Final = 60 * 1024
@@ -46,11 +48,13 @@ class BackupSource:
     Attributes:
         schema: the start-up schema, or its SQL. A restored folder accepts it.
         schedule: the status of scheduled backups, or None if none are configured.
+        archive_status: returns the status of archiving, or None without an archive.
     """
 
     def __init__(self, engine: Engine, replication: Replication | None) -> None:
         self.schema: Dictionary | str = engine.dictionary
         self.schedule: ScheduleStatus | None = None
+        self.archive_status: Callable[[], ArchiveStatus | None] = lambda: None
         self._engine = engine
         self._replication = replication
         self._streams: dict[object, Generator[Any, None, None]] = {}
@@ -81,16 +85,28 @@ class BackupSource:
             with suppress(ValueError):  # another thread is in a step, and drops the stream afterwards
                 stream.close()
 
+    def base_backup(self, stack: ExitStack) -> tuple[Mark, datetime, Iterator[bytes]]:
+        """Return the place in the history, the time and the bytes of a snapshot that lasts until `stack` closes.
+
+        Verifiers stay sealed, because later DDL applies only to the exact definitions.
+        """
+        snapshot = _Snapshot(self._engine, stack, is_marked=True)
+        manifest = replace(self._capture(snapshot, all_nodes=False), dictionary=snapshot.dictionary)
+        return snapshot.mark, manifest.info.created_at, encode(snapshot.records(manifest))
+
+    def _capture(self, snapshot: _Snapshot, *, all_nodes: bool) -> Manifest:
+        if self._replication is None:
+            snapshot.capture()
+        elif all_nodes:
+            snapshot.capture_all_nodes(self._replication)
+        else:
+            snapshot.capture_node(self._replication)
+        return snapshot.manifest(self.schema if isinstance(self.schema, str) else self.schema.to_sql())
+
     def _stream(self, *, all_nodes: bool) -> Generator[Any, None, None]:
         with ExitStack() as stack:
             snapshot = _Snapshot(self._engine, stack)
-            if self._replication is None:
-                snapshot.capture()
-            elif all_nodes:
-                snapshot.capture_all_nodes(self._replication)
-            else:
-                snapshot.capture_node(self._replication)
-            manifest = snapshot.manifest(self.schema if isinstance(self.schema, str) else self.schema.to_sql())
+            manifest = self._capture(snapshot, all_nodes=all_nodes)
             yield info_to_bytes(manifest.info)
             level = SUPPORTED_LEVEL if self._replication is None else self._replication.node.feature_level
             for piece in _in_pieces(encode(snapshot.records(manifest), EARLIER_VERSIONS.get(level, VERSION))):
@@ -100,8 +116,9 @@ class BackupSource:
 class _Snapshot:
     """The contents of one backup. Closing `stack` releases them on all nodes."""
 
-    def __init__(self, engine: Engine, stack: ExitStack) -> None:
+    def __init__(self, engine: Engine, stack: ExitStack, *, is_marked: bool = False) -> None:
         self.rows_read = 0
+        self._is_marked = is_marked
         self._engine = engine
         self._stack = stack
         self._sections: dict[int, Iterable[bytes]] = {}
@@ -114,7 +131,9 @@ class _Snapshot:
             for section, kinds in ((REPLICATED, {TableKind.REPLICATED}), (engine.node_id, OWN)):
                 self._sections[section] = self._stack.enter_context(closing(image(engine, kinds)))
             self._rows = sum(store.count() for store in engine.stores())
-            self._dictionary, self._position = engine.dictionary, engine.applied_position
+            self.dictionary, self._position = engine.dictionary, engine.applied_position
+            if self._is_marked:
+                self.mark = engine.history.mark()
             self._sequences = sorted(copy_of(engine.sequences.upcoming).items())
             self._time = datetime.now(UTC)
 
@@ -174,7 +193,7 @@ class _Snapshot:
         engine, nodes = self._engine, tuple(sorted(self._sections.keys() - {REPLICATED}))
         place = self._cluster_id, self._position, engine.node_id
         info = BackupInfo(engine.name, self._time, self._rows, *place, nodes, self._is_current)
-        return Manifest(info, schema, for_backup(self._dictionary, engine.keyring), self._sequences)
+        return Manifest(info, schema, for_backup(self.dictionary, engine.keyring), self._sequences)
 
     def records(self, manifest: Manifest) -> Iterator[tuple[int, bytes]]:
         yield MANIFEST, manifest.to_bytes()

@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import Any
 
 from exdbsql.backup.encryption import Keys
-from exdbsql.backup.file_format import REPLICATED, open_backup
+from exdbsql.backup.file_format import REPLICATED, BackupFile, open_backup
 from exdbsql.backup.files import file_errors
 from exdbsql.backup.in_memory import BACKUP, read_settings
-from exdbsql.backup.information import BackupInfo, PathName, Place, Progress
+from exdbsql.backup.information import BackupInfo, Place, Progress
 from exdbsql.backup.places import name_of
 from exdbsql.backup.trial_recovery import node_id_of, recover_node, recover_standalone
 from exdbsql.cluster.replica.membership_file import MembershipFile
@@ -46,31 +46,13 @@ class Verification:
     digests: dict[tuple[str, int | None], str] = field(default_factory=dict)
 
 
-def verify(
-    path: Place,
-    *,
-    digests: bool = False,
-    replay: bool = True,
-    progress: Progress | None = None,
-    identity: PathName | None = None,
-) -> Verification:
-    """Check a backup file, a data directory or a node's state directory, without changing it.
-
-    Args:
-        path: a directory, or the path, URL or open file of a backup. The database may be running.
-        digests: also compute the table digests of a backup.
-        replay: also recover a data directory into memory. Otherwise only its records are checked.
-        progress: receives rows for a backup, and bytes for a directory.
-        identity: the file with the age secret key of an encrypted backup.
-
-    Raises:
-        OperationalError: something is damaged (XX001) or unreadable (58030), or there is no database (58P01).
-    """
+def verify_place(path: Place, digests: bool, replay: bool, progress: Progress | None, keys: Keys) -> Verification:
+    """Implement :func:`exdbsql.verify` for all but an archive."""
     if isinstance(name := name_of(path), Path):
         with file_errors(name):
             if name.is_dir():
                 return _verify_folder(name, replay, progress)
-    return _verify_backup(path, digests, progress, Keys(identity=identity))
+    return _verify_backup(path, digests, progress, keys)
 
 
 @contextmanager
@@ -84,7 +66,13 @@ def _decoding(path: Path | str) -> Iterator[None]:
 def _verify_backup(
     path: Place, with_digests: bool, progress: Progress | None, keys: Keys | None = None
 ) -> Verification:
-    with open_backup(path, progress, keys) as backup, _decoding(backup.path):
+    with open_backup(path, progress, keys) as backup:
+        return check_backup(backup, with_digests)
+
+
+def check_backup(backup: BackupFile, with_digests: bool) -> Verification:
+    """Decode all rows."""
+    with _decoding(backup.path):
         info, total = backup.manifest.info, 0
         result = Verification(info, [backup.path])
         for node in (None, *info.nodes):
@@ -100,7 +88,7 @@ def _verify_backup(
             total += sum(counts.values())
             if with_digests:
                 result.digests |= {
-                    (_name(one), node): digest_text(sums[i], counts[i])
+                    (shown_name(one.name), node): digest_text(sums[i], counts[i])
                     for i, one in tables.items()
                     if i not in SYSTEM_TABLES
                 }
@@ -111,11 +99,12 @@ def _verify_backup(
 
 def _check_rows(table: Table, keys: Any, rows: Any) -> None:
     if set(map(len, rows)) != {len(table.columns)} or (table.primary_key is None and len(keys) != len(rows)):
-        raise ValueError(f"the rows of {_name(table)} do not match its definition")
+        raise ValueError(f"the rows of {shown_name(table.name)} do not match its definition")
 
 
-def _name(table: Table) -> str:
-    database, schema, name = split_name(table.name)
+def shown_name(stored: str) -> str:
+    """A name without the default database and schema."""
+    database, schema, name = split_name(stored)
     return ".".join(filter(None, (database, schema if database or schema != PUBLIC_SCHEMA else "", name)))
 
 

@@ -15,6 +15,7 @@ import stat
 import tomllib
 import unicodedata
 from collections.abc import Callable, Iterator
+from datetime import timedelta
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
@@ -30,6 +31,7 @@ from pydantic import (
     model_validator,
 )
 
+from exdbsql.backup.information import ArchiveParams
 from exdbsql.cluster.core.messages import MAX_MEMBERS
 from exdbsql.cluster.parameters import (
     ClusterNodeParams,
@@ -76,6 +78,11 @@ def _size(text: str) -> str:
     return text
 
 
+def _duration(text: str) -> str:
+    _seconds(text)
+    return text
+
+
 def _share_of_memory(text: str) -> str:
     budget_bytes(text)
     return text
@@ -110,6 +117,7 @@ class DatabaseSection(_Section):
     storage: StorageOption = "auto"
     table_budget: Annotated[str, AfterValidator(_size)] | None = None
     disk_cache: Annotated[str, AfterValidator(_size)] | None = None
+    history_limit: Annotated[str, AfterValidator(_size)] | None = None
     is_debug: bool = False
 
     def storage_settings(self) -> StorageSettings:
@@ -190,6 +198,20 @@ class BackupSection(_ScheduleSection):
     interval: str = "1d"
     keep: int = Field(default=7, ge=1)
     all_nodes: bool = False
+
+
+class ArchiveSection(_Section):
+    """``[archive]``: continuous archiving."""
+
+    url: str = Field(min_length=1)
+    retention: Annotated[str, AfterValidator(_duration)] = "7d"
+    backup_interval: Annotated[str, AfterValidator(_duration)] = "1d"
+    recipients: list[str] = []
+
+    def parameters(self, resolve: Callable[[str], Path]) -> ArchiveParams:
+        """The same as an object for `open_database`; `resolve` locates a folder."""
+        retention, interval = (timedelta(seconds=_seconds(one)) for one in (self.retention, self.backup_interval))
+        return ArchiveParams(self.url if ":/" in self.url else resolve(self.url), retention, interval, self.recipients)
 
 
 class _TablesSection(_ScheduleSection):
@@ -391,6 +413,7 @@ class NodeConfig(_Section):
     http: HttpSection | None = None
     cluster: ClusterSection | None = None
     backup: BackupSection | None = None
+    archive: ArchiveSection | None = None
     scatter: list[ExchangeSection] = []
     gather: list[ExchangeSection] = []
     evict: list[EvictSection] = []
@@ -532,6 +555,7 @@ _SECTIONS: dict[tuple[str, ...], type[_Section]] = {
     ("http",): HttpSection,
     ("log",): LogSection,
     ("backup",): BackupSection,
+    ("archive",): ArchiveSection,
     ("scatter",): ExchangeSection,
     ("gather",): ExchangeSection,
     ("evict",): EvictSection,

@@ -26,7 +26,7 @@ from exdbsql.backup.schedule import BackupSchedule
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.threads.switch_interval import switch_interval
 from exdbsql.common.address import Address, parse_address
-from exdbsql.common.machine_memory import budget_bytes
+from exdbsql.common.machine_memory import budget_bytes, size_bytes
 from exdbsql.common.schedule import Schedule, running
 from exdbsql.daemon.authentication import auth_policy
 from exdbsql.daemon.config import ExchangeSection, NodeConfig
@@ -36,6 +36,7 @@ from exdbsql.database.database import Database
 from exdbsql.database.exchange_schedule import ExchangeSchedule
 from exdbsql.database.startup_schema import load_startup_schema
 from exdbsql.engine.disk.ticker import Ticker
+from exdbsql.engine.history.recorder import ARCHIVE
 from exdbsql.engine.log.unapplied import describe
 from exdbsql.schema.errors import Error
 from exdbsql.schema.memory.allocator import use_one_arena
@@ -282,6 +283,7 @@ def open_configured(config: NodeConfig, notify: Callable[[int, NodeInfo], None] 
     section, cluster = config.database, config.cluster
     open_it = open_durable if section.is_disk else open_in_memory
     budget = None if section.memory is None else budget_bytes(section.memory)
+    archive = None if config.archive is None else config.archive.parameters(config.resolve)
     database = open_it(
         name,
         dictionary,
@@ -295,6 +297,12 @@ def open_configured(config: NodeConfig, notify: Callable[[int, NodeInfo], None] 
     if budget is not None:
         database.watch.budget = MemoryBudget(database.engine, budget)
         database.engine.disk.add_ticker(Ticker("memory", database.watch.budget.tick, database.engine.supervisor))
+    if section.history_limit is not None:
+        database.engine.history.limit_bytes = size_bytes(section.history_limit)
+    if archive is None:
+        with database.engine.commit_lock:
+            database.engine.history.release(ARCHIVE)
+    database.start_archive(archive)
     return database
 
 

@@ -29,10 +29,16 @@ _NODE_FILES: Final = ("node*.toml", "node-*.marker.json", "deployment.json")
 
 
 def serve_folder(
-    folder: Path, port: int | None, schema: Path | None, *, listen: str | None = None, until_eof: bool = False
+    folder: Path,
+    port: int | None,
+    schema: Path | None,
+    *,
+    listen: str | None = None,
+    archive: str | None = None,
+    until_eof: bool = False,
 ) -> None:
     """Serve the database in `folder`, which is created if it is missing. Returns and raises like `serve`."""
-    config = _config(_data_directory(folder), listen, port, schema)
+    config = _config(_data_directory(folder), listen, port, schema, archive)
     _check_bindable(parse_address(config.sql.listen, lowest_port=0))
     try:
         serve(config, greeting=partial(_how_to_connect, config.database.name), until_eof=until_eof)
@@ -65,7 +71,7 @@ def _is_node_storage(folder: Path) -> bool:
     return os.path.exists(f"{folder}.marker.json")
 
 
-def _config(folder: Path, listen: str | None, port: int | None, schema: Path | None) -> NodeConfig:
+def _config(folder: Path, listen: str | None, port: int | None, schema: Path | None, archive: str | None) -> NodeConfig:
     """The command line overrides the environment, which overrides the defaults."""
     database: dict[str, Any] = {"name": "exdb", "schema": os.devnull, "memory": "100%"}
     sql: dict[str, Any] = {"listen": LOOPBACK}
@@ -74,6 +80,8 @@ def _config(folder: Path, listen: str | None, port: int | None, schema: Path | N
         if name.upper().startswith(_NODE_VARIABLES):
             log.warning("environment variable %s is ignored: it applies only to serve -c FILE", name)
     values.pop("cluster", None)
+    if archive is not None:
+        values.setdefault("archive", {})["url"] = archive
     database |= {"schema": str(schema or database["schema"]), "is_disk": True, "state_dir": str(folder)}
     address = parse_address(sql["listen"], default_port=DEFAULT_SQL_PORT, lowest_port=0)
     if listen is not None:

@@ -45,6 +45,8 @@ from exdbsql.session.system.activity import Activity
 from exdbsql.session.system.setting_functions import SettingFunctions
 
 if TYPE_CHECKING:
+    from exdbsql.archive.archiver import Archiver
+    from exdbsql.backup.information import ArchiveParams
     from exdbsql.dbapi.async_connection import AsyncConnection
     from exdbsql.replication.node_storage import NodeStorage
     from exdbsql.replication.replicator import Replication
@@ -93,6 +95,7 @@ class Database:
         self.storage = storage
         self.group_commit = GroupCommit(storage) if isinstance(storage, Storage) else None
         self.backups = BackupSource(engine, replication)
+        self._archiver: Archiver | None = None
         self.system_keeper = SystemKeeper(engine, replication)
         self._sessions: set[Session] = set()
         engine.on_database_removed = partial(_end_sessions, self._sessions)
@@ -154,6 +157,16 @@ class Database:
                 session.close()
                 raise
         return session
+
+    def start_archive(self, params: ArchiveParams | None) -> None:
+        """Archive until the database closes, unless `params` is None."""
+        if params is not None and self._archiver is None:
+            from exdbsql.archive.archiver import Archiver
+
+            self._archiver = Archiver(params, self.engine, self.replication, self.backups)
+            self.backups.archive_status = self._archiver.status
+        elif self._archiver is not None and params not in (None, self._archiver.params):
+            raise InterfaceError(f"the database {self.name} is already open with other archive settings")
 
     def sessions(self) -> list[Session]:
         """The open sessions."""
@@ -346,6 +359,8 @@ class Database:
         if self.replication is not None:
             self.replication.close()
         self.system_keeper.close()
+        if self._archiver is not None:
+            self._archiver.close()
         if self.group_commit is not None:
             self.group_commit.close()
         if self.storage is not None:

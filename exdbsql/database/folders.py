@@ -7,6 +7,7 @@ A missing directory is created. A directory with unrelated contents is rejected,
 from pathlib import Path
 from typing import Any, Final
 
+from exdbsql.backup.information import ArchiveParams
 from exdbsql.common.address import parse_address
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
@@ -31,9 +32,11 @@ class _PrivateDatabase(Database):
             self.close()
 
 
-def connect_private() -> Connection:
+def connect_private(archive: ArchiveParams | None = None) -> Connection:
     """A connection to a new in-memory database."""
-    return _PrivateDatabase("memory", Engine(Dictionary())).connect()
+    database = _PrivateDatabase("memory", Engine(Dictionary()))
+    database.start_archive(archive)
+    return database.connect()
 
 
 class _FolderDatabase(Database):
@@ -62,7 +65,7 @@ _open: dict[Path, _FolderDatabase] = {}
 _guard = new_reentrant_lock()
 
 
-def connect_folder(target: str | Path) -> Connection:
+def connect_folder(target: str | Path, archive: ArchiveParams | None = None) -> Connection:
     """A connection to the durable database in a folder, which is made where there is none.
 
     Raises:
@@ -74,6 +77,7 @@ def connect_folder(target: str | Path) -> Connection:
         database = _open.get(path)
         if database is None:
             database = _open[path] = _FolderDatabase(path)
+        database.start_archive(archive)
         return database.connect()
 
 

@@ -7,7 +7,7 @@ from typing import Final
 from prometheus_client import PROCESS_COLLECTOR, CollectorRegistry, Metric, generate_latest
 from prometheus_client.registry import Collector
 
-from exdbsql.backup.information import ScheduleStatus
+from exdbsql.backup.information import ArchiveStatus, ScheduleStatus
 from exdbsql.cluster.core.health_states import HEALTHY, STATES
 from exdbsql.monitoring.status_types import ClusterStatus, ExchangeStatus, MemberStatus, SiteStatus, Status, TableStatus
 
@@ -32,6 +32,8 @@ class _StatusCollector(Collector):
             self._add("discarded_files", len(status.discarded_files), "Files with discarded rows in state_dir.")
         if status.backup is not None:
             self._backup(status.backup)
+        if status.archive is not None:
+            self._archive(status.archive)
         for exchange in status.exchanges:
             self._exchange(exchange)
         for site in status.sites:
@@ -124,6 +126,13 @@ class _StatusCollector(Collector):
         add("backup_failures_total", backup.failures, "Scheduled backups that failed.")
         add("backup_last_success_timestamp_seconds", backup.last_success or 0, "Unix time of the last backup, or 0.")
         add("backup_last_failure_timestamp_seconds", backup.last_failure or 0, "Unix time of the last failure, or 0.")
+
+    def _archive(self, archive: ArchiveStatus) -> None:
+        add = self._add
+        add("archive_lag_seconds", archive.lag_s, "Time since the archive had all commits of the node.")
+        add("archive_gaps_total", archive.gaps, "Gaps in the node's archived commits.")
+        add("archive_failures_total", archive.failures, "Failed attempts to archive.")
+        add("archive_last_backup_timestamp_seconds", archive.last_backup or 0, "Unix time of the last backup, or 0.")
 
     def _exchange(self, one: ExchangeStatus) -> None:
         add = partial(self._add, schedule=one.schedule, command=one.command, member=str(one.node_id))

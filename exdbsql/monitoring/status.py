@@ -106,13 +106,14 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
         has_disk_failure=has_disk_failure,
         sickness="" if wants_clients else health,
     )
-    backup = database.backups.schedule
+    backup, archive = database.backups.schedule, database.backups.archive_status()
     exchanges = tuple(chain(*statistics.exchanges.values()))
     sites = tuple(site_statuses(database.engine, node, cluster, exchanges)) if cluster and tables else ()
     failures = PROCESS.failures | database.engine.supervisor.failures
     tasks = tuple(TaskStatus(name, *failures[name]) for name in sorted(failures))
     if not access.is_superuser(user):
         tasks = tuple(replace(one, last_error=None) for one in tasks)
+        archive = archive and replace(archive, url=None, last_error=None)
         backup = backup and replace(backup, last_file=None, last_error=None)
         exchanges = tuple(replace(one, last_error=None) for one in exchanges)
         sites = tuple(replace(one, error=None) for one in sites)
@@ -126,6 +127,7 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
         why_not_ready=reason,
         health=health,
         backup=backup,
+        archive=archive,
         exchanges=exchanges,
         sites=sites,
         failed_tasks=tasks,

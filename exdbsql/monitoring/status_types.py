@@ -2,7 +2,7 @@
 
 from dataclasses import field
 
-from exdbsql.backup.information import ScheduleStatus
+from exdbsql.backup.information import ArchiveStatus, ScheduleStatus
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 
@@ -234,6 +234,7 @@ class Status:
         why_not_ready: the reason, such as "no quorum", or "".
         health: the node's state of health.
         backup: the scheduled backups, if configured. Only superusers see the file name and the error.
+        archive: the archiving, if configured. Only superusers see the URL and the error.
         slow_statements: the most recent ones, newest first.
         exchanges: the scheduled exchanges.
         table_budget: the bytes beyond which tables move to disk, or None if the database is not durable.
@@ -266,3 +267,4 @@ class Status:
     health: str = "healthy"
     oldest_snapshot: SnapshotStatus | None = None
     sites: tuple[SiteStatus, ...] = ()
+    archive: ArchiveStatus | None = None

@@ -73,6 +73,8 @@ def _summary(status: Document, previous: Document | None) -> Iterator[tuple[str,
         yield "Old snapshot", f"held by {owner}{age}"
     if status["backup"] is not None:
         yield "Last backup", _backup(status["backup"])
+    if archive := status.get("archive"):
+        yield "Archive", _archive(archive)
     for task in status.get("failed_tasks", ()):
         yield "Failed task", f"{task['name']}, failure {task['failures']}: {task['last_error'] or 'see the log'}"
     for name in status.get("discarded_files", ()):
@@ -85,6 +87,13 @@ def _backup(backup: Document) -> str:
     if failure and failure > (success or 0):
         parts += [f"FAILED at {_time(failure)}", backup["last_error"]]
     return ", ".join(filter(None, parts))
+
+
+def _archive(archive: Document) -> str:
+    backup, start, end = (archive[key] and _time(archive[key]) for key in ("last_backup", "gap_start", "gap_end"))
+    parts = [archive["url"], f"lag {archive['lag_s']:.1f} s", f"last backup {backup}" if backup else "no backup yet"]
+    parts += [start and f"GAP from {start} to {end or 'now'}", archive["is_failing"] and "FAILING"]
+    return ", ".join(filter(None, [*parts, archive["last_error"]]))
 
 
 def _time(seconds: float) -> str:

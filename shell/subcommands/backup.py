@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 identity_option = click.option("--identity", metavar="FILE", type=LocalPath(), help="Decrypt with this age key file.")
+timeline_option = click.option("--timeline", metavar="ID", help="Choose among the databases of an archive.")
 
 
 @click.command()
@@ -66,7 +67,7 @@ def locate(target: str) -> str:
 
 
 @click.command()
-@click.argument("file", type=BackupPlace("stdin", dir_okay=False))
+@click.argument("file", type=BackupPlace("stdin"))
 @click.argument("folder", metavar="[DIR]", required=False, type=LocalPath(file_okay=False))
 @click.option(
     "-c",
@@ -79,6 +80,9 @@ def locate(target: str) -> str:
 )
 @click.option("--token", metavar="TEXT", help="A new text, the same on all nodes that are restored separately.")
 @click.option("--node", type=int, metavar="ID", help="For a standalone database, take this node's own rows.")
+@click.option("--to", metavar="TIME", help="The moment to restore from an archive, such as '2026-03-01 14:30'.")
+@click.option("--before", metavar="COMMIT", help="Restore the moment before this commit; see exdbsql history.")
+@timeline_option
 @identity_option
 def restore(
     file: "Place",
@@ -86,15 +90,21 @@ def restore(
     configs: tuple[Path, ...],
     token: str | None,
     node: int | None,
+    to: str | None,
+    before: str | None,
+    timeline: str | None,
     identity: Path | None,
 ) -> None:
-    """Create a standalone database in DIR, or the nodes of a new cluster, from the backup FILE.
+    """Create a standalone database in DIR, or the nodes of a new cluster, from the backup or archive FILE.
 
-    FILE is a path, a URL, or - for standard input. The directories must be empty or new.
+    FILE is a path, a URL, or - for standard input. The directories must be empty or new. Without --to or --before,
+    an archive is restored to its end.
     """
+    from exdbsql.archive.restore import restore_place
+    from exdbsql.archive.targets import Moment
     from exdbsql.backup.encryption import Keys
     from exdbsql.backup.places import name_of
-    from exdbsql.backup.restore import Destination, restore_backup
+    from exdbsql.backup.restore import Destination
 
     if (folder is None) != bool(configs):
         raise click.UsageError("give either DIR or --config")
@@ -107,8 +117,9 @@ def restore(
             f"give the configurations of all {len(members)} nodes, or restore each with the same new token, "
             f"such as --token {chosen}"
         )
+    moment, keys = Moment(to, before, timeline), or_exit(lambda: Keys(identity=identity))
     info = run_with_progress(
-        "restore", lambda progress: restore_backup(file, destinations, chosen, node, progress, Keys(identity=identity))
+        "restore", lambda progress: restore_place(file, moment, keys, destinations, chosen, node, progress, warn), ""
     )
     click.echo(f"restored {name_of(file)}: {_describe(info)}")
     for destination in destinations:
@@ -144,7 +155,7 @@ def _destination(path: Path) -> "Destination":
 @click.option("--no-replay", is_flag=True, help="Check the records of a directory without loading its rows.")
 @identity_option
 def verify(path: "Place", digests: bool, no_replay: bool, identity: Path | None) -> None:
-    """Check a backup or a data directory for damage, without changing it.
+    """Check a backup, an archive or a data directory for damage, without changing it.
 
     FILE is a path, a URL, or - for standard input. The exit code is 1 if it is damaged or cannot be read.
     """
@@ -153,13 +164,12 @@ def verify(path: "Place", digests: bool, no_replay: bool, identity: Path | None)
     is_folder = isinstance(path, Path) and path.is_dir()
     if digests and is_folder:
         raise click.UsageError("--digests needs a backup file")
-    unit = "B" if is_folder else " rows"
     result = run_with_progress(
         "verify",
         lambda progress: exdbsql.verify(
             path, digests=digests, replay=not no_replay, progress=progress, identity=identity
         ),
-        unit,
+        "",
     )
     for warning in result.warnings:
         warn(warning)

@@ -53,7 +53,7 @@ function showStatus(status) {
   drawCharts();
 }
 
-function* notices({ ready, why_not_ready, cluster, backup, exchanges, sites, discarded_files, failed_tasks }) {
+function* notices({ ready, why_not_ready, cluster, backup, archive, exchanges, sites, discarded_files, failed_tasks }) {
   const offline = cluster?.members.filter((member) => member.state === "offline") ?? [];
   if (!ready) {
     const detail = cluster?.waits_for ? `It waits for ${cluster.waits_for}.` : "";
@@ -72,6 +72,7 @@ function* notices({ ready, why_not_ready, cluster, backup, exchanges, sites, dis
   if (backupHasFailed(backup)) {
     yield notice("warn", `The backup at ${time(backup.last_failure)} failed.`, capitalized(backup.last_error ?? ""));
   }
+  if (archive?.is_failing) yield notice("warn", "Archiving fails.", archive.last_error ?? "");
   const failing = sites.filter(({ is_failing }) => is_failing).length;
   if (failing) yield notice("warn", `Exchanges fail for ${count(failing, "site")}.`, "See the list of sites.");
   const held = sites.filter(hasQuarantine).length;

@@ -18,7 +18,7 @@ const EXCHANGE_COLUMNS = {
 export function showSections(status) {
   const { cluster } = status;
   for (const id of ["cluster", "lag-card"]) document.getElementById(id).hidden = !cluster;
-  show("summary", ...(cluster ? clusterCards(cluster) : []), ...nodeCards(status), backupCard(status));
+  show("summary", ...(cluster ? clusterCards(cluster) : []), ...nodeCards(status), backupCard(status), ...archiveCards(status));
   if (cluster) show("nodes", table(NODE_COLUMNS, [element("tbody", "", ...cluster.members.map(memberRow))]));
   document.getElementById("hub").hidden = !status.sites.length;
   const sites = [...status.sites].sort((one, other) => urgency(other) - urgency(one));
@@ -66,6 +66,13 @@ function diskCard({ file_bytes, cache_bytes, cache_hits, cache_misses }) {
 }
 
 export const backupHasFailed = (backup) => (backup?.last_failure ?? 0) > (backup?.last_success ?? 0);
+
+function archiveCards({ archive }) {
+  if (!archive) return [];
+  const { lag_s, gap_start, gap_end, is_failing } = archive;
+  const gap = gap_start ? `Gap from ${time(gap_start)} to ${gap_end ? time(gap_end) : "now"}` : "No gap";
+  return [card("Archive lag", `${number(Math.round(lag_s))} s`, gap, is_failing ? "bad" : "")];
+}
 
 function backupCard({ backup, taken_at }) {
   if (!backup) return card("Last backup", UNKNOWN, "No schedule on this node");

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from released import MixedCluster
 
 import loopback
-from exdbsql.backup.information import ScheduleStatus
+from exdbsql.backup.information import ArchiveStatus, ScheduleStatus
 from exdbsql.cluster.features import VERSION
 from exdbsql.shell.render.status import status_lines
 from exdbsql.shell.subcommands.status import status
@@ -42,10 +42,12 @@ def test_rates_and_a_failed_backup(admin, database, service):
     for k in range(1, 4):
         admin.execute("DELETE FROM w WHERE k = ?", (k,))
     database.backups.schedule = ScheduleStatus(last_failure=1e9, last_error="disk full")
+    database.backups.archive_status = lambda: ArchiveStatus("/a", lag_s=7, gap_start=1e9, is_failing=True)
     second = read(service.address) | {"taken_at": first["taken_at"] + 0.5}
     report = "\n".join(status_lines(second, first))
     assert "(6/s), rollbacks" in report
     assert re.search("none yet, FAILED at 2001-.*, disk full", report)
+    assert re.search("/a, lag 7.0 s, no backup yet, GAP from 2001-.* to now, FAILING", report)
 
 
 def test_a_missing_folder_is_not_created(tmp_path):

@@ -1,0 +1,67 @@
+"""Describes the commits of an archive for a person who looks for a mistake."""
+
+import heapq
+from collections.abc import Iterator
+from itertools import chain, groupby
+from typing import Final, NamedTuple
+
+from exdbsql.archive.layout import Series
+from exdbsql.archive.reading import Warn, commit_id, commits, seek
+from exdbsql.backup.verify import shown_name
+from exdbsql.engine.history.records import Commit
+from exdbsql.schema.model.delta import delta_from_wire
+from exdbsql.schema.model.system_tables import LARGE_OBJECT_TABLES, SYSTEM_TABLES
+from exdbsql.schema.types.codec import unpack
+
+_OBJECTS: Final = {f"{one}s": one for one in ("database", "schema", "type", "table", "view", "routine", "role")}
+
+
+class Change(NamedTuple):
+    """What a commit does to a table or another object. `rows` is None for DDL."""
+
+    action: str
+    name: str
+    rows: int | None = None
+
+
+class Summary(NamedTuple):
+    """A commit. Summaries sort in the order of their timeline."""
+
+    order: tuple[int, ...]
+    id: str
+    time_us: int
+    role: str
+    changes: list[Change]
+
+
+def summaries(line: list[Series], since_us: int, until_us: int, warn: Warn) -> Iterator[Summary]:
+    """Yield each commit of a timeline once. Only the origin of a replicated commit knows its node-local changes."""
+    merged = heapq.merge(*(_of_series(one, since_us, until_us, warn) for one in line), key=lambda one: one.order)
+    for _, group in groupby(merged, key=lambda one: one.id):
+        copies = list(group)
+        if changes := list(dict.fromkeys(chain.from_iterable(one.changes for one in copies))):
+            yield min(copies, key=lambda one: one.time_us)._replace(changes=changes)
+
+
+def _of_series(series: Series, since_us: int, until_us: int, warn: Warn) -> Iterator[Summary]:
+    for commit in commits(series, seek(series, lambda point: point.time_us < since_us), warn, skips=True):
+        if commit.time_us > until_us:
+            return
+        if commit.time_us >= since_us:
+            order = commit.position.entry, not commit.is_entry, commit.time_us
+            yield Summary(order, commit_id(series, commit), commit.time_us, commit.role, list(_changes(commit)))
+
+
+def _changes(commit: Commit) -> Iterator[Change]:
+    if commit.delta:
+        named = [
+            Change(f"{'drop' if value is None else 'define'} {_OBJECTS[part]}", shown_name(key))
+            for part, key, value, _ in delta_from_wire(unpack(commit.delta)).writes
+            if part in _OBJECTS
+        ]
+        named += [Change("truncate", shown_name(name), rows) for name, rows in commit.emptied_rows]
+        yield from named or [Change("other DDL", "")]
+    for table_id, name, *counts in commit.tables:
+        if table_id not in SYSTEM_TABLES or name in LARGE_OBJECT_TABLES:
+            actions = zip(("insert", "update", "delete"), counts, strict=True)
+            yield from (Change(action, shown_name(name), rows) for action, rows in actions if rows)

@@ -1,0 +1,90 @@
+"""Uploads a node's history to a series, as byte ranges of its segments."""
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import IO
+
+from exdbsql.archive.layout import Point, Series
+from exdbsql.backup.files import BLOCK_BYTES
+from exdbsql.engine.history.recorder import History
+from exdbsql.engine.history.records import read_commits, read_frames
+from exdbsql.engine.history.segments import Segment
+from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.sqlstate import DATA_CORRUPTED, DUPLICATE_FILE
+
+
+class GapError(Exception):
+    """A series cannot continue. The argument is the reason."""
+
+
+class ForkError(GapError):
+    """The archive has another history than this data directory."""
+
+    def __init__(self) -> None:
+        super().__init__("another copy of this data directory has written to the archive")
+
+
+class Shipper:
+    """Continues a series with the commits of a `run` after `point`."""
+
+    def __init__(self, history: History, series: Series, run: str, point: Point) -> None:
+        self.series, self.run, self.point = series, run, point
+        self._history = history
+        self._offsets: dict[Path, int] = {}
+
+    def next_segment(self) -> Segment | None:
+        """The segment with the next commit, or None if there is none yet. Raises GapError."""
+        number = self.point.number
+        segments = [one for one in self._history.segments() if one.run == self.run]
+        for segment in segments:
+            if segment.start.number > number:
+                skipped = "the node has caught up from a snapshot"
+                raise GapError(skipped if segment.follows == number else "the history has exceeded its limit")
+            if number < segment.end.number:
+                return segment
+        if not (self._history.is_live(self.run) and segments and segments[-1].end.number == number):
+            raise GapError("the history of commits has begun anew")
+        return None
+
+    def ship(self, goal: Point) -> bool:
+        """Upload one object that ends at `goal` at the latest. Return False if none is left. Raises GapError."""
+        if (segment := self.next_segment()) is None or self.point.number >= goal.number:
+            return False
+        try:
+            with segment.path.open("rb") as file:
+                self._put(segment, file, min(goal, Point(segment.end_us, *segment.end), key=lambda one: one.number))
+        except FileNotFoundError:
+            raise GapError("a file of the history has been deleted") from None
+        except OperationalError as error:
+            if error.sqlstate == DATA_CORRUPTED:
+                raise GapError(error.message) from None
+            raise
+        return True
+
+    def _put(self, segment: Segment, file: IO[bytes], end: Point) -> None:
+        series, start = self.series, self.point
+        first = self._offsets.get(segment.path) or _offset(segment, file, segment.body, start)
+        last = _offset(segment, file, first, end)
+        for _ in read_frames(file, first, last):  # Local damage must cause a new backup.
+            pass
+        try:
+            series.put(start, series.head(start, end, _blocks(file, first, last)), _blocks(file, first, last))
+        except OperationalError as error:
+            if error.sqlstate != DUPLICATE_FILE:
+                raise
+            end, head, _ = series.get(start)  # It is this node's if an answer was lost or the process has crashed.
+            last = _offset(segment, file, first, end)
+            if head != series.head(start, end, _blocks(file, first, last)):
+                raise ForkError from None
+        self.point, self._offsets = end, {segment.path: last}
+
+
+def _offset(segment: Segment, file: IO[bytes], start: int, point: Point) -> int:
+    commits = () if point.number >= segment.end.number else read_commits(file, start, segment.size)
+    return next((one.start for one in commits if one.position.number > point.number), segment.size)
+
+
+def _blocks(file: IO[bytes], start: int, stop: int) -> Iterator[bytes]:
+    for offset in range(start, stop, BLOCK_BYTES):
+        file.seek(offset)
+        yield file.read(min(BLOCK_BYTES, stop - offset))

@@ -1,0 +1,87 @@
+"""The nodes of a cluster archive independently, and a restore combines their series."""
+
+import pytest
+
+import exdbsql
+from waiting import eventually
+
+from ..real_nodes import nodes
+
+THREE = (1, 1, 1)
+ALL = "SELECT array(SELECT id FROM t ORDER BY 1), array(SELECT id FROM l ORDER BY 1)"
+
+
+def archiving(archive, cluster, node):
+    cluster.databases[node].start_archive(exdbsql.ArchiveParams(archive.path))
+    archive.wait(con := cluster.connect(node))
+    return con
+
+
+def everywhere(archive, cluster, cons, *statements):
+    for statement in statements:
+        cons[0].execute(statement)
+        for database in cluster.databases.values():
+            database.catch_up()
+        archive.wait(*cons)
+
+
+@pytest.mark.parametrize("is_disk", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_nodes_that_are_restored_separately_form_a_cluster(archive, tmp_path, is_disk):
+    with nodes(tmp_path / "old", THREE, is_disk=is_disk) as old:
+        cons = [archiving(archive, old, node) for node in range(3)]
+        for node, con in enumerate(cons):
+            con.execute(f"WITH own AS (INSERT INTO l VALUES ({node})) INSERT INTO t VALUES ({node})")
+            con.execute(f"INSERT INTO x VALUES ('{node}', 0)")
+        cons[1].scatter()
+        cons[2].execute("DELETE FROM l")
+        everywhere(archive, old, cons, "DELETE FROM t", "INSERT INTO l VALUES (9)")
+    local, mistake = archive.history("--action", "delete")
+    assert (local[0][:2], mistake[3]) == ("2:", "delete t (3)")
+    assert archive.restored(ALL, before=local[0]) == [([0, 1, 2], [2])]
+    with nodes(tmp_path / "new", THREE, start=False, is_disk=is_disk) as new:
+        for node in range(3):
+            place = new.folder / str(node), exdbsql.load_dictionary(new.schema), new.params(node)
+            exdbsql.restore(archive.path, *place, is_disk=is_disk, token="a", before=mistake[0])
+            new.start(node)
+        new.ready()
+        assert [new.connect(n).execute(ALL).fetchone() for n in range(3)] == [
+            ([0, 1, 2], own) for own in ([0], [1], [])
+        ]
+        assert new.connect(0).execute("SELECT count(*) FROM x").fetchone() == (2,)
+        new.connect(0).gather()
+        assert new.connect(0).execute("SELECT count(*) FROM x").fetchone() == (3,)
+
+
+def test_other_nodes_stand_in_for_missing_objects(archive, tmp_path, caplog):
+    with nodes(tmp_path / "old") as old:
+        cons = [archiving(archive, old, node) for node in range(2)]
+        everywhere(archive, old, cons, *(f"INSERT INTO t VALUES ({n})" for n in range(5)))
+    first, second = (archive.objects(node=node)[-5:] for node in range(2))
+    for path in (first[0], second[1], first[2], second[3]):
+        path.unlink()
+    assert archive.restored("SELECT id FROM t") == [0, 1, 2, 3, 4]
+    assert f"{second[1]} is missing" in caplog.text
+    listed = archive.history()
+    first[3].unlink()
+    for moment in ({}, {"to": listed[3][1]}, {"before": listed[4][0]}):
+        with pytest.raises(exdbsql.OperationalError, match="is missing") as raised:
+            archive.restored(**moment)
+        assert listed[2][1] in raised.value.hint
+
+
+@pytest.mark.slow
+def test_a_lost_leader_leaves_no_gap_and_its_rows_follow_later_ddl(archive, tmp_path, caplog):
+    with nodes(tmp_path / "old", THREE, is_disk=True) as old:
+        cons = [archiving(archive, old, node) for node in range(3)]
+        leader = next(node for node in range(3) if old.node(node).status().role == "leader")
+        cons.pop(leader).execute("INSERT INTO l VALUES (1)")
+        old.crash(leader)
+        eventually(lambda: any(old.node(node).status().role == "leader" for node in old.databases))
+        everywhere(archive, old, cons, "ALTER TABLE l ADD v int DEFAULT 7", "INSERT INTO t VALUES (2)")
+        assert archive.restored("SELECT l.*, t.id FROM l, t", node=leader) == [(1, 7, 2)]
+        assert f"rows of node {leader} are those of" in caplog.text
+        old.start(leader)
+        old.ready()
+        archive.write(archiving(archive, old, leader), "UPDATE l SET v = 8")
+    assert archive.restored("TABLE l", node=leader) == [(1, 8)]
+    assert exdbsql.verify(archive.path).warnings == []

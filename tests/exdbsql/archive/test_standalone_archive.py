@@ -1,0 +1,216 @@
+"""Archiving, listing and restoring a standalone database."""
+
+import re
+import shutil
+import threading
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+import exdbsql
+from exdbsql.archive import archiver, restore
+from exdbsql.archive.layout import list_series
+from exdbsql.archive.reading import parse_time
+from exdbsql.archive.retention import expired
+from exdbsql.backup.stores import Store, open_store
+from exdbsql.engine.durability import history_replay
+from exdbsql.engine.history import recorder, writer
+from exdbsql.engine.placement.settings import StorageSettings
+from exdbsql.metrics.prometheus import exposition
+from exdbsql.monitoring.status import database_status
+from waiting import eventually
+
+CREATE = "CREATE TABLE t (id serial PRIMARY KEY)"
+INSERT = "INSERT INTO t DEFAULT VALUES"
+PUT = Store.put
+
+
+def down(*arguments, **options):
+    raise exdbsql.OperationalError("the store is down", sqlstate="58030")
+
+
+@pytest.mark.parametrize("name", ["db", None], ids=["durable", "memory"])
+def test_every_moment_is_listed_and_restored(archive, name):
+    steps = {
+        CREATE: "define table t",
+        "INSERT INTO t SELECT generate_series(1, 3000)": "insert t (3000)",
+        "DELETE FROM t WHERE id > 2": "delete t (2998)",
+        "ALTER TABLE t ADD note text DEFAULT 'x'": "define table t",
+        "UPDATE t SET note = 'y' WHERE id = 1": "update t (1)",
+        "CREATE TABLE big AS SELECT generate_series(1, 12000)": "define table big, insert big (12000)",
+        "TRUNCATE big": "truncate big (12000)",
+    }
+    query, states = "SELECT t::text FROM t", []
+    with archive.connect(name) as con:
+        for statement in steps:
+            con.execute(statement)
+            states.append((datetime.now(UTC), sorted(row for (row,) in con.execute(query))))
+        con.execute("DROP TABLE t")
+    listed = archive.history()
+    assert [line[2:] for line in listed] == [["exdb", text] for text in (*steps.values(), "drop table t")]
+    for (time, rows), following in zip(states, listed[1:], strict=True):
+        assert archive.restored(query, to=time) == archive.restored(query, before=following[0]) == rows
+    assert archive.history("--action", "delete", "--table", "public.t") == listed[2:3]
+    assert archive.history("--min-rows", 100, "--table", "t") == listed[1:3]
+    assert archive.history("--since", listed[2][1], "--until", listed[3][1]) == listed[2:4]
+    assert archive.history("--role", "other") == archive.history("--table", "other") == []
+    assert archive.history("--action", "drop") == listed[-1:]
+    assert "is intact" in archive.run("verify").stdout
+
+
+def test_a_series_continues_over_restarts_and_openings_without_the_setting(archive):
+    with archive.connect() as con:
+        archive.write(con, CREATE, INSERT)
+    with exdbsql.connect(archive.folder / "db") as con:
+        con.execute(INSERT)
+        con.commit()
+    with archive.connect() as con:
+        (last,) = con.execute("SELECT nextval('t_id_seq')").fetchone()
+    assert len(archive.objects("backups")) == 1
+    assert archive.restored("SELECT count(*), nextval('t_id_seq') FROM t") == [(2, last + 1)]
+
+
+@pytest.mark.parametrize(
+    ("words", "message"),
+    [
+        (["--to", "2001-01-01"], "the archive begins later"),
+        (["--to", "2999-01-01 00:00 UTC"], "the archive ends earlier"),
+        (["--to", "noon"], "expected a time"),
+        (["--to", ""], "expected a time"),
+        (["--before", "7"], "has no commit 7"),
+        (["--before", "x"], "expected a commit"),
+        (["--before", "7", "--to", "2001-01-01"], "either"),
+        (["--timeline", "x"], "has no timeline"),
+        (["--node", "3"], "no rows of node 3"),
+    ],
+)
+def test_no_other_moment_is_restored(archive, words, message):
+    archive.connect().close()
+    result = archive.run("restore", archive.folder / "new", *words)
+    assert (result.exit_code, (archive.folder / "new").exists()) == (1, False)
+    assert message in result.stderr
+
+
+@pytest.mark.parametrize("harm", ["missing", "empty", "cut", "head", "swapped"])
+def test_an_error_names_the_object_and_the_last_moment(archive, harm):
+    with archive.connect() as con:
+        archive.write(con, CREATE, *(f"INSERT INTO t VALUES ({n})" for n in (1, 2, 3)))
+    listed, (*_, path, last) = archive.history(), archive.objects()
+    data = path.read_bytes()
+    path.unlink()
+    if harm != "missing":
+        forms = {"empty": b"", "cut": data[:-3], "head": data[:16] + b"\xff" + data[17:], "swapped": last.read_bytes()}
+        path.write_bytes(forms[harm])
+    for words in [["verify"], *(["restore", archive.folder / "new", *more] for more in ([], ["--to", listed[2][1]]))]:
+        assert re.search(f"{path} is .*'{re.escape(listed[1][1])}'", archive.run(*words).stderr, re.DOTALL)
+    assert archive.restored(to=listed[1][1]) == [1]
+    assert archive.history() == listed[:2] + listed[3:]
+    assert archive.run("history").exit_code == 1
+
+
+def test_retention_keeps_each_moment_after_the_horizon(archive):
+    with archive.connect(backup_interval=timedelta(milliseconds=30)) as con:
+        for statement in (CREATE, *[INSERT] * 4):
+            con.execute(statement)
+            now = datetime.now(UTC).timestamp()
+            eventually(lambda now=now: (archive.status(con).last_backup or 0) > now)
+    listed, store, count = archive.history(), open_store(archive.path), len(archive.objects())
+    for name in expired(list_series(store)[0], parse_time("", listed[2][1])):
+        store.delete(name)
+    assert len(archive.objects()) < count
+    exdbsql.verify(archive.path)
+    for path in archive.objects("backups")[1:]:  # An earlier backup stands in.
+        path.write_bytes(b"")
+    assert [len(archive.restored(before=line[0])) for line in listed[2:]] == [1, 2, 3]
+
+
+def test_a_store_that_stays_down_leaves_a_gap_that_expires(archive, monkeypatch):
+    monkeypatch.setattr(writer, "SEGMENT_BYTES", 1)
+    monkeypatch.setattr(recorder, "TRIM_S", 0)
+    with archive.connect(history_limit=50_000) as con:
+        archive.write(con, CREATE, INSERT)
+        monkeypatch.setattr(Store, "put", down)
+        before_gap = archive.objects("*")
+        con.execute("INSERT INTO t SELECT generate_series(2, 20000)")
+        within = datetime.now(UTC)
+        con.execute("DELETE FROM t WHERE id > 2")
+        eventually(lambda: archive.status(con).gaps and archive.status(con).is_failing)
+        status = database_status(con._session._database)
+        assert (status.archive.lag_s > 0, status.archive.gap_end) == (True, None)
+        assert b"archive_gaps_total 1" in exposition(status)
+        monkeypatch.setattr(Store, "put", PUT)
+        eventually(lambda: archive.status(con).gap_end and not archive.status(con).is_failing)
+    with pytest.raises(exdbsql.OperationalError, match="has a gap there"):
+        archive.restored(to=within)
+    assert "has a gap" in exdbsql.verify(archive.path).warnings[0]
+    with archive.connect(retention=timedelta(milliseconds=50)):
+        eventually(lambda: len(list_series(open_store(archive.path))) == 1)
+    assert (archive.restored(), any(path.exists() for path in before_gap)) == ([1, 2], False)
+
+
+def test_a_hung_store_stops_neither_commits_nor_closing(archive, monkeypatch):
+    """The store takes one object without answering. The next start recognizes it."""
+    hangs, released = threading.Event(), threading.Event()
+    with monkeypatch.context() as patch, archive.connect() as con:
+        archive.write(con, CREATE)
+        patch.setattr(archiver, "PATIENCE_S", 0.1)
+        patch.setattr(Store, "put", lambda *given, **more: (PUT(*given, **more), hangs.set(), released.wait()))
+        con.execute(INSERT)
+        eventually(hangs.is_set)
+        con.execute(INSERT)
+    archive.connect().close()
+    released.set()
+    assert (archive.restored(), len(archive.objects("backups"))) == ([1, 2], 1)
+
+
+def test_a_copied_and_a_restored_database_get_their_own_timelines(archive):
+    with archive.connect() as con:
+        con.execute(CREATE)
+    shutil.copytree(archive.folder / "db", archive.folder / "copied")
+    exdbsql.restore(archive.path, archive.folder / "restored")
+    with archive.connect() as first, archive.connect("copied") as second, archive.connect("restored") as third:
+        for n, con in enumerate([first, second, third] * 2):
+            archive.write(con, f"INSERT INTO t VALUES ({n})")
+        timelines = [archive.status(con).timeline for con in (first, second, third)]
+    assert [archive.restored(timeline=one) for one in timelines] == [[0, 3], [1, 4], [2, 5]]
+    with pytest.raises(exdbsql.InvalidParameterError, match="several timelines"):
+        archive.restored()
+    assert archive.restored(before=archive.history("--timeline", timelines[2])[-1][0]) == [2]
+
+
+def test_an_emptied_store_gets_a_new_backup(archive):
+    with archive.connect() as con:
+        archive.write(con, CREATE, INSERT)
+    shutil.rmtree(archive.path)
+    archive.connect().close()
+    assert archive.restored() == [1]
+
+
+def test_encryption(archive):
+    key = pytest.importorskip("pyrage").x25519.Identity.generate()
+    (identity := archive.folder / "key").write_text(str(key))
+    with archive.connect(recipients=str(key.to_public())) as con:
+        archive.write(con, CREATE, INSERT)
+    assert all(b"age-encryption" in path.read_bytes()[:100] for path in archive.objects("*"))
+    assert "is encrypted" in archive.run("history").stderr
+    assert archive.restored(identity=identity) == [1]
+
+
+def test_a_replay_on_disk(archive, monkeypatch):
+    pytest.importorskip("rocksdict")
+    monkeypatch.setattr(restore, "SCRATCH", StorageSettings(budget=1))
+    monkeypatch.setattr(history_replay, "SPILLED_BYTES", 1)
+    with archive.connect() as con:
+        archive.write(con, CREATE, "INSERT INTO t SELECT generate_series(1, 9000)", "DELETE FROM t WHERE id > 8000")
+    assert archive.restored() == list(range(1, 8001))
+
+
+def test_bad_settings_create_nothing(archive):
+    for url in ("", 5, "ftp://127.0.0.1/a"):
+        with pytest.raises(exdbsql.InvalidParameterError):
+            exdbsql.connect(archive.folder / "db", archive=url)
+    with pytest.raises(exdbsql.InvalidParameterError, match="retention"):
+        archive.connect(retention="7d")
+    assert not any(archive.folder.iterdir())
+    with archive.connect(), pytest.raises(exdbsql.InterfaceError, match="other archive settings"):
+        archive.connect(retention=timedelta(1))
