@@ -86,6 +86,7 @@ class Histories(StagedDurableExchanges):
 
         with (
             patch("exdbsim.durable_exchanges.DurableMachine", ResolvingMachine),
+            patch("exdbsql.engine.durability.replay_cost.thread_time", float),
             patch.object(History, "_work", lambda _: None),
             patch.object(History, "close", lambda _: None),
             patch.object(SegmentFiles, "sync", sync),
