@@ -102,7 +102,7 @@ CLIENTS := $(abspath $(VENV))/clients
 
 $(CLIENTS)/.installed: $(INSTALLED)
 	@$(PIP_INSTALL) --editable '.[clients]'
-	@npm install --silent --ignore-scripts --prefix $(CLIENTS) pg@8
+	@npm install --silent --ignore-scripts --prefix $(CLIENTS) pg@8 pg-logical-replication@2
 	@touch $@
 
 install-clients: $(CLIENTS)/.installed
@@ -111,7 +111,7 @@ test-clients: install-clients
 	PATH="$(abspath $(BIN)):$$PATH" NODE_PATH=$(CLIENTS)/node_modules $(BIN)/python -m pytest -q tests/clients
 
 test-postgresql-18: $(INSTALLED)
-	$(BIN)/python -m pytest -q tests/clients/test_postgresql_18.py
+	$(BIN)/python -m pytest -q tests/clients/test_postgresql_18.py tests/clients/test_subscriptions.py
 
 # The namespace has only loopback, so the store's client cannot ask a metadata address.
 test-object-store: $(INSTALLED)

@@ -21,6 +21,7 @@ from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.model.ddl_statements import NoEffect
 from exdbsql.schema.model.partition_references import keys_to_rows
+from exdbsql.schema.model.system_tables import SLOTS
 from exdbsql.schema.model.table import REPLICATED, TableKind
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.threads.preemption import give_way
@@ -33,12 +34,14 @@ def replaceable(database: EngineState, transaction: Transaction, stores: Collect
     """Return the tables of one TRUNCATE that `replace_by_empty` should empty. The others need a deletion of each row.
 
     An exchange needs a tombstone for each DISTRIBUTED row. In a cluster, an entry would empty a LOCAL table on all nodes.
-    A damaged table may be unable to list its rows.
+    A damaged table may be unable to list its rows. The consumer of a replication slot must see a truncation.
     """
     is_standalone = database.sequence_log is None and not database.in_cluster
     kinds = (REPLICATED, TableKind.LOCAL) if is_standalone else (REPLICATED,) if database.in_cluster else ()
     allowed = [store for store in stores if store.kind in kinds and transaction.is_shared(store)]
     found = [store for store in allowed if store.count() > FEW_ROWS or store.storage.may_be_damaged]
+    if database.tables_by_id[SLOTS.id].count():
+        found = [store for store in allowed if store.definition.partition_key is None]
     if found and database.before_ddl is not None:
         database.before_ddl()
     if not (is_standalone or database.sends_keys):  # below feature level 3

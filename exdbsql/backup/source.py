@@ -29,6 +29,7 @@ from exdbsql.replication.backup_marks import MARK, missed_mark
 from exdbsql.schema.changes.sealing import for_backup
 from exdbsql.schema.errors import BusyError, ClusterError, Error, InternalError, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.system_tables import SLOTS
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.codec import pack
 
@@ -130,7 +131,7 @@ class _Snapshot:
         with engine.commit_lock:
             for section, kinds in ((REPLICATED, {TableKind.REPLICATED}), (engine.node_id, OWN)):
                 self._sections[section] = self._stack.enter_context(closing(image(engine, kinds)))
-            self._rows = sum(store.count() for store in engine.stores())
+            self._rows = sum(store.count() for store in engine.stores() if store.definition is not SLOTS)
             self.dictionary, self._position = engine.dictionary, engine.applied_position
             if self._is_marked:
                 self.mark = engine.history.mark()

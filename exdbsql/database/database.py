@@ -50,6 +50,7 @@ if TYPE_CHECKING:
     from exdbsql.dbapi.async_connection import AsyncConnection
     from exdbsql.replication.node_storage import NodeStorage
     from exdbsql.replication.replicator import Replication
+    from exdbsql.streaming.slots import SessionSlots
 
 _END_TIMEOUT_S: Final = 5.0
 """How long `close` waits for what other threads run to stop."""
@@ -97,6 +98,9 @@ class Database:
         self.backups = BackupSource(engine, replication)
         self._archiver: Archiver | None = None
         self.system_keeper = SystemKeeper(engine, replication)
+        if self.group_commit is not None:
+            self.system_keeper.slots.flush = partial(self.group_commit.settle, wait=True)
+        self.slot_users: dict[Session, SessionSlots] = {}
         self._sessions: set[Session] = set()
         engine.on_database_removed = partial(_end_sessions, self._sessions)
         engine.has_other_writers = partial(_has_other_writers, self._sessions, replication is not None)
@@ -172,9 +176,19 @@ class Database:
         """The open sessions."""
         return list(self._sessions)
 
+    def slots_of(self, session: Session) -> SessionSlots:
+        """A session's access to the replication slots."""
+        from exdbsql.streaming.slots import SessionSlots  # Most programs never use one.
+
+        if session not in self.slot_users:
+            self.slot_users[session] = SessionSlots(session, self.slot_users)
+        return self.slot_users[session]
+
     def forget(self, session: Session) -> None:
         """Unregister a closed session."""
         self.backups.end(session)
+        if (slots := self.slot_users.pop(session, None)) is not None:
+            slots.close()
         with self._lock:
             self._sessions.discard(session)
 

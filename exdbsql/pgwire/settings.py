@@ -33,8 +33,8 @@ def client_defaults(*, hub_only: bool) -> dict[str, str]:
 
 def apply_startup(session: "Session", parameters: Mapping[str, str]) -> None:
     """Set the session's defaults. The client's values override the role's, which override the protocol's."""
-    if parameters.get("replication", "off").lower() not in ("off", "false", "no", "0"):
-        raise NotSupportedError("replication connections are not supported")
+    if parameters.get("replication", "off").lower() not in ("off", "false", "no", "0", "database"):
+        raise NotSupportedError("physical replication connections are not supported", hint="Use replication=database.")
     given = dict(parse_options(parameters.get("options", "")))
     for name, value in parameters.items():
         if name not in _NOT_SETTINGS and not name.startswith(EXTENSION_PREFIX):

@@ -19,8 +19,8 @@ from exdbsql.schema.threads.supervisor import Task
 if TYPE_CHECKING:
     from exdbsql.replication.replicator import Replication
 
-PATIENCE_S = 60.0
-"""How long the leader waits for a copy of missing history, or for the node of a temporary slot."""
+OFFLINE_S: Final = 30.0
+"""The leader drops the temporary slots of a node that has been offline for so long."""
 _POLL_S: Final = 0.5
 
 
@@ -42,7 +42,7 @@ class SlotKeeper:
         self.live: set[bytes] = set()
         self.flush: Callable[[], object] = bool
         self._engine, self._replication, self._submit, self.can_submit = engine, replication, submit, can_submit
-        self._since: dict[object, float] = {}
+        self._offline_since: dict[int, float] = {}
         self.task = Task("replication-slots", self._poll, engine.supervisor)
         with engine.commit_lock:
             engine.is_site = replication is not None and replication.hub_only
@@ -75,23 +75,21 @@ class SlotKeeper:
         return slot.reader(self._engine, slot.confirmed).first_gap()
 
     def _poll(self) -> float | None:
-        before, self._since, now = self._since, {}, monotonic()
-
-        def has_lasted(*fact: object) -> bool:
-            return now - self._since.setdefault(fact, before.get(fact, now)) >= PATIENCE_S
-
-        slots, own = all_slots(self._engine), self._engine.node_id
+        slots, own, now = all_slots(self._engine), self._engine.node_id, monotonic()
         with suppress(Error):  # The next poll tries again.
+            cluster = None if self._replication is None else self._replication.node.status()
+            leads = cluster is not None and cluster.leader == own
+            offline = {one.node for one in slots} - cluster.awaited - {own} if cluster and leads else ()
+            self._offline_since = {one: self._offline_since.get(one, now) for one in offline}
             for slot in slots if self.can_submit() else ():
-                cluster = None if self._replication is None else self._replication.node.status()
-                leads = cluster is None or cluster.leader == own
-                if slot.node == own or cluster is None:
-                    is_abandoned = slot.token not in self.live
-                else:
-                    is_abandoned = leads and slot.node not in cluster.awaited and has_lasted(slot.node)
-                status = None if slot.is_lost else self.status(slot)
-                if slot.is_temporary and is_abandoned:
+                has_ended = (slot.node == own or cluster is None) and slot.token not in self.live
+                if slot.is_temporary and (has_ended or now - self._offline_since.get(slot.node, now) > OFFLINE_S):
                     self.change("drop", slot)
-                elif status == "lost" or (status == "unreserved" and leads and has_lasted(slot)):
+                elif not slot.is_lost and (self.status(slot) == "lost" or (leads and self._is_nowhere(slot))):
                     self.change("lose", slot)
         return _POLL_S if slots else None
+
+    def _is_nowhere(self, slot: Slot) -> bool:
+        if self._replication is None or slot.run or (gap := self._gap(slot)) is None:
+            return False
+        return self._replication.history_copies.is_lost(gap) and self._gap(slot) == gap

@@ -37,10 +37,16 @@ def log_in(login: "Login") -> Generator[None, None, None]:
     session = login.open_session(parameters.get("database") or None, role)
     try:
         apply_startup(session, parameters)
+        kind = PostgresConnection
+        if parameters.get("replication", "").lower() == "database":
+            from exdbsql.pgwire.replication import ReplicationConnection  # loads the change stream
+
+            kind = ReplicationConnection
+        connection = kind(login.service, session, login.service.frame_limit)
     except BaseException:
         session.close()
         raise
-    login.admit(PostgresConnection(login.service, session, login.service.frame_limit))
+    login.admit(connection)
 
 
 def _receive(login: "Login", *, is_password: bool = False) -> Generator[None, None, bytes]:

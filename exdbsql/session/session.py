@@ -26,8 +26,9 @@ from exdbsql.common.notifications import Notification
 from exdbsql.common.result import Parameters, Result, result_of
 from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.txn.system.slots import all_slots
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import Error, InterfaceError, ProgrammingError
+from exdbsql.schema.errors import Error, InterfaceError, OperationalError, ProgrammingError
 from exdbsql.schema.model.access import denied
 from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase
 from exdbsql.schema.model.dictionary import Dictionary
@@ -74,6 +75,11 @@ class Client(NamedTuple):
 
 class SessionRegistry(SessionOwner, Protocol):
     """A database with its open sessions. The parts of a session see only the `SessionOwner`."""
+
+    slot_users: dict["Session", Any]
+
+    def slots_of(self, session: "Session") -> Any:
+        """The session's :class:`~exdbsql.streaming.slots.SessionSlots`, which `slot_users` then has."""
 
     def sessions(self) -> list["Session"]:
         """The open sessions."""
@@ -401,6 +407,12 @@ class Session:
             for other in others:
                 other.end(CLOSE_WAIT_S)
         require_unused(statement.name, self._database.sessions_in)
+        for slot in all_slots(self.engine):
+            if slot.database == statement.name:
+                if not isinstance(statement, DropDatabase):
+                    message = f'database "{slot.database}" is used by replication slot "{slot.name}"'
+                    raise OperationalError(message, sqlstate=states.OBJECT_IN_USE)
+                self._database.slots_of(self).drop(slot.name)
 
     def import_snapshot(self, identifier: str) -> None:
         """Execute SET TRANSACTION SNAPSHOT."""

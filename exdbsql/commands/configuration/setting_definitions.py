@@ -127,6 +127,7 @@ _HONOURED: Final = {
     "read_consistency": enum("local", "local", "current", "linearizable"),
     "row_locks": enum("optimistic", "optimistic", "wait"),
     "search_path": text('"$user", public', _search_path),
+    "replication_slot_scope": enum("cluster", "cluster", "node"),
     "sequence_allocation": enum("blocks", "blocks", "ordered"),
     "statement_timeout": _DURATION,
     "synchronous_commit": enum("quorum", "off", "quorum", "all", synonyms=_COMMIT_SYNONYMS),

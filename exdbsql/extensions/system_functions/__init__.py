@@ -52,6 +52,22 @@ OF_SESSION: Final = {
 }
 """The methods, as paths from :class:`~exdbsql.session.system.activity.Activity`."""
 
+OF_SLOTS: Final[dict[str, tuple[str, tuple[bool, ...]]]] = {
+    "pg_drop_replication_slot(name) void": ("drop", ()),
+    "pg_replication_slot_advance(name, pg_lsn) slot_name name, end_lsn pg_lsn": ("advance", ()),
+    **{
+        f"pg_create_logical_replication_slot(name, name{', bool' * flags}) slot_name name, lsn pg_lsn": ("create", ())
+        for flags in range(3)
+    },
+    **{
+        f"pg_logical_slot_{verb}{form}_changes(name, pg_lsn, int4, text) lsn pg_lsn, xid xid, data {data}":
+            ("changes", (verb == "get", bool(form)))
+        for verb in ("get", "peek")
+        for form, data in (("", "text"), ("_binary", "bytea"))
+    },
+}  # fmt: skip
+"""The methods of :class:`~exdbsql.streaming.slots.SessionSlots`, with their first arguments."""
+
 QUERIES: Final = {
     "mxid_age(xid) int4": "SELECT CASE WHEN $1::text = '0' THEN 2147483647 ELSE 1 - $1::text::int8 END",
     "pg_available_extension_versions() name name, version text, superuser bool, trusted bool, relocatable bool,"
@@ -165,7 +181,7 @@ UNGRANTED: Final = {
 
 NAMES: Final = tuple(
     dict.fromkeys(
-        [one.partition("(")[0] for one in chain(CONSTANTS, OF_SESSION, QUERIES, *IN_PYTHON.values())]
+        [one.partition("(")[0] for one in chain(CONSTANTS, OF_SESSION, OF_SLOTS, QUERIES, *IN_PYTHON.values())]
         + [key[0] + word.partition("=")[0] for key, words in STATISTICS.items() for word in words.split()]
         + [*UNGRANTED]
     )
@@ -174,19 +190,18 @@ NAMES: Final = tuple(
 _REFUSED: Final = """
     brin_desummarize_range pg_backup_start pg_backup_stop pg_collation_for pg_control_checkpoint pg_control_init
     pg_control_recovery pg_copy_logical_replication_slot pg_copy_physical_replication_slot
-    pg_create_logical_replication_slot pg_create_physical_replication_slot pg_create_restore_point
-    pg_drop_replication_slot pg_event_trigger_ddl_commands pg_event_trigger_dropped_objects
+    pg_create_physical_replication_slot pg_create_restore_point
+    pg_event_trigger_ddl_commands pg_event_trigger_dropped_objects
     pg_event_trigger_table_rewrite_oid pg_event_trigger_table_rewrite_reason pg_extension_config_dump
     pg_get_catalog_foreign_keys pg_get_multixact_members pg_get_wal_resource_managers
     pg_import_system_collations pg_last_committed_xact pg_log_backend_memory_contexts pg_logical_emit_message
-    pg_logical_slot_get_binary_changes pg_logical_slot_get_changes pg_logical_slot_peek_binary_changes
-    pg_logical_slot_peek_changes pg_ls_archive_statusdir pg_ls_dir pg_ls_logdir pg_ls_logicalmapdir
+    pg_ls_archive_statusdir pg_ls_dir pg_ls_logdir pg_ls_logicalmapdir
     pg_ls_logicalsnapdir pg_ls_replslotdir pg_ls_tmpdir pg_ls_waldir pg_mcv_list_items pg_nextoid pg_prepared_xact
     pg_promote pg_read_binary_file pg_read_file pg_read_file_old pg_reload_conf pg_replication_origin_advance
     pg_replication_origin_create pg_replication_origin_drop pg_replication_origin_oid pg_replication_origin_progress
     pg_replication_origin_session_is_setup pg_replication_origin_session_progress
     pg_replication_origin_session_reset pg_replication_origin_session_setup pg_replication_origin_xact_reset
-    pg_replication_origin_xact_setup pg_replication_slot_advance pg_rotate_logfile pg_rotate_logfile_old
+    pg_replication_origin_xact_setup pg_rotate_logfile pg_rotate_logfile_old
     pg_stat_file pg_stat_get_progress_info pg_stat_get_replication_slot pg_stat_get_subscription
     pg_stat_get_subscription_stats pg_stat_have_stats pg_stat_reset_replication_slot pg_stat_reset_slru
     pg_stat_reset_subscription_stats pg_stop_making_pinned_objects pg_switch_wal pg_wal_replay_pause

@@ -11,8 +11,10 @@ from exdbsql.engine.query.functions.signatures import Function, Poly
 from exdbsql.extensions import system_functions as declarations
 from exdbsql.extensions.system_functions.privileges import has_privilege
 from exdbsql.extensions.system_functions.queries import query_rows, query_value
+from exdbsql.extensions.system_functions.slots import call_slots
 from exdbsql.schema.catalogs.column_types import column_type
 from exdbsql.schema.catalogs.declarations import relations_in
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.pseudo_types import VOID
 from exdbsql.schema.types.sql_types import BOOLEAN, OID, TEXT, SqlType
 
@@ -64,6 +66,16 @@ def _of_session(text: str, method: str) -> Function:
     return activity_function(name, args, columns or result, method, nullable=True, volatility="volatile")
 
 
+def _of_slots(text: str, method: tuple[str, tuple[bool, ...]]) -> Function:
+    function = _calling(_parsed(text), partial(call_slots, *method))
+    has_options = method[0] == "changes"
+    return (
+        replace(function, template="called(txn, {all})", variadic=True, least=3, strict=False)
+        if has_options
+        else function
+    )
+
+
 def _in_python() -> Iterator[Function]:
     for module, texts in declarations.IN_PYTHON.items():
         for one in map(_parsed, texts):
@@ -92,6 +104,7 @@ MODULE: Final = Module(
         *(_constant(*entry) for entry in declarations.CONSTANTS.items()),
         *(_of_session(*entry) for entry in declarations.OF_SESSION.items()),
         *(_querying(_parsed(text), sql) for text, sql in declarations.QUERIES.items()),
+        *(_of_slots(*entry) for entry in declarations.OF_SLOTS.items()),
         *_in_python(),
         *_statistics(),
         *_inquiries(),

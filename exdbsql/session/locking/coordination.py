@@ -46,6 +46,8 @@ _CALLS: Final = -(2**63)
 
 _ADVISORY_MODES: Final = (modes.SHARE_LOCK, modes.EXCLUSIVE_LOCK)
 
+_SLOTS: Final = (modes.ADVISORY, "", "replication slots")
+
 _QUORUM_POLLS: Final = round(RECONNECT_S / POLL_S)
 
 FIRST_EXCLUSION_S: Final = 0.05
@@ -72,6 +74,7 @@ class SessionCoordination(SessionLocks):
         self.advisory: Counter[tuple[Hashable, int]] = Counter()
         self.database = database
         self._owed: Counter[tuple[Hashable, int]] = Counter()
+        self._undone: list[tuple[object, Any]] = []
         self.defining: Transaction | None = None
         self.end_session: Callable[[Error], None] = lambda error: None
         self._watch: AdvisoryWatch | None = None
@@ -106,6 +109,17 @@ class SessionCoordination(SessionLocks):
         if values.statement is not None:
             values.statement.setdefault(_CALLS, []).append(((method, arguments), result))
         self.check_cancelled()
+        return result
+
+    def run_once(self, work: Callable[..., Any], *arguments: Any) -> Any:
+        """Call a function whose effect cannot be undone. A new attempt of the statement gets the first result."""
+        call = self._running.started, work, arguments
+        if self._undone and self._undone[-1][0] == call:
+            result = self._undone.pop()[1]
+        else:
+            self._undone.clear()
+            result = work(*arguments)
+        self.effects.append(partial(self._undone.append, (call, result)))
         return result
 
     def ask_ids(self, transaction: Transaction, method: str, *arguments: int) -> Any:
@@ -268,9 +282,7 @@ class SessionCoordination(SessionLocks):
         mode = modes.SHARE_LOCK if shared else modes.EXCLUSIVE_LOCK
         self._need_leader()
         self.confirm_advisory_locks()
-        self._watch = self._current_watch()
-        if self._watch is not None:
-            self._watch.holders[self.owner] = self._lose_advisory_lock
+        self._join_watch()
         if not for_session:
             is_granted = self.acquire(self._advisory_space, [key], mode, waits=waits)
         elif is_granted := (key, mode) in self.advisory or self.acquire_for_session(
@@ -280,6 +292,33 @@ class SessionCoordination(SessionLocks):
             self.effects.append(partial(self._owed.subtract, [(key, mode)]))
         self.confirm_advisory_locks()  # a leader that has stalled can grant a lock before it learns of its successor
         return is_granted
+
+    def lock_slot(self, name: str) -> bool:
+        """Lock a replication slot, or return False. As for an advisory lock, its loss ends the session."""
+        self.database.require_quorum()
+        self.confirm_advisory_locks()
+        self._join_watch()
+        return self.acquire_for_session(_SLOTS, name, modes.EXCLUSIVE_LOCK, waits=False)
+
+    def unlock_slot(self, name: str) -> None:
+        """Undo `lock_slot`."""
+        self.release_for_session(_SLOTS, name, modes.EXCLUSIVE_LOCK)
+
+    def is_slot_locked(self, name: str) -> bool:
+        """Whether another session of any node has locked a replication slot."""
+        if is_free := self.acquire_for_session(_SLOTS, name, modes.SHARE_LOCK, waits=False):
+            self.release_for_session(_SLOTS, name, modes.SHARE_LOCK)
+        return not is_free
+
+    @property
+    def is_certain_of_locks(self) -> bool:
+        """Whether the leader is known to have the session's slots and advisory locks."""
+        return self.ended_by is None and (self._watch is None or self._watch.is_certain)
+
+    def _join_watch(self) -> None:
+        self._watch = self._current_watch()
+        if self._watch is not None:
+            self._watch.holders[self.owner] = self._lose_advisory_lock
 
     def _current_watch(self) -> AdvisoryWatch | None:
         cluster = self.manager.cluster
@@ -307,7 +346,7 @@ class SessionCoordination(SessionLocks):
         """End the session. Callable from any thread."""
         log.warning("ending session %d, which lost an advisory lock. %s", self.notifications.pid, cause)
         self.ended_by = OperationalError(
-            "terminating connection because the session lost an advisory lock",
+            "terminating connection because the session lost an advisory lock or a replication slot",
             sqlstate=sqlstate.ADMIN_SHUTDOWN,
             detail=cause,
             hint="Connect again and take the lock again. Another session may have held it meanwhile.",

@@ -4,7 +4,7 @@ import logging
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from time import monotonic, perf_counter, sleep, time
-from typing import Final
+from typing import Any, Final
 
 from exdbsql.common.interface import FAILED, OPEN
 from exdbsql.monitoring.query_text import HIDDEN, normalize, without_secrets
@@ -41,7 +41,23 @@ class Activity:
     @property
     def node_views(self) -> NodeViews:
         """The views about the node and its replication."""
-        return NodeViews(self._database)
+        return NodeViews(self._session, self._database)
+
+    @property
+    def slots(self) -> Any:
+        """The session's access to the replication slots."""
+        return self._database.slots_of(self._session)
+
+    def senders(self) -> list[dict[str, object]]:
+        """``pg_stat_replication``: the followers of a leader, and this node's replication connections."""
+        rows = list(self.node_views.followers())
+        for other, slots in self._database.slot_users.copy().items():
+            if slots.progress:
+                row = self._describe(other)
+                rows.append(
+                    row | slots.progress | {"sync_priority": 0, "sync_state": "async"} if "state" in row else row
+                )
+        return rows
 
     @property
     def client_views(self) -> ClientViews:
@@ -101,6 +117,7 @@ class Activity:
         elif awaited is not None:
             public |= {"wait_event_type": "Lock", "wait_event": lock_type(awaited[0][0].space)}
         changed = started if is_active or not started else max(started, other.timer.ended)
+        slots = self._database.slot_users.get(other)
         in_transaction = is_active or other.block.is_open
         if other.client is not None:
             peer = other.client.peer
@@ -114,7 +131,7 @@ class Activity:
             "state": "active" if is_active else _IDLE_STATES.get(other.transaction_state, "idle"),
             "query_id": normalize(str(query))[0] if is_active else None,
             "query": without_secrets(query, _QUERY_LENGTH),
-            "backend_type": "client backend",
+            "backend_type": "walsender" if slots and slots.progress else "client backend",
         }
 
     def _wall_time(self, counter: float | None) -> datetime | None:

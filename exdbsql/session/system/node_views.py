@@ -1,24 +1,25 @@
 """The rows of the statistics views about the node and its replication, by column name.
 
-A log position is the index of an entry in the cluster's log, and not a number of bytes.
+An LSN is the shifted index of an entry in the cluster's log, and not a number of bytes.
 """
 
 from datetime import timedelta
 from ipaddress import ip_address
 
+from exdbsql.engine.history.records import LSN_SHIFT
 from exdbsql.monitoring.status import cluster_status
 from exdbsql.monitoring.status_types import ClusterStatus
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
-from exdbsql.session.session import SessionRegistry
+from exdbsql.session.session import Session, SessionRegistry
 from exdbsql.session.system.statistics_views import Rows
 
 
 class NodeViews:
     """The figures of one node. Like ``exdb_status()``, they need no privilege."""
 
-    def __init__(self, database: SessionRegistry) -> None:
-        self._database = database
+    def __init__(self, session: Session, database: SessionRegistry) -> None:
+        self._session, self._database = session, database
 
     def _cluster(self) -> ClusterStatus | None:
         replication = self._database.replication
@@ -34,8 +35,11 @@ class NodeViews:
         yield {"system_identifier": digits and int.from_bytes(bytes.fromhex(digits), signed=True)}
 
     def committed_position(self) -> str:
-        """``pg_current_wal_lsn``. A standalone database has no such log, and gives the version of its rows."""
-        return _lsn(cluster.commit if (cluster := self._cluster()) else self._database.engine.head[0])
+        """``pg_current_wal_lsn``, as a new replication slot of the session would count it."""
+        engine = self._database.engine
+        if (cluster := self._cluster()) and self._session.settings.get("replication_slot_scope") == "cluster":
+            return _lsn(max(cluster.commit, engine.applied_position))  # The status may be older.
+        return _lsn(engine.history.place.position.number + (0 if engine.history.is_recording else engine.head[0]))
 
     def received_position(self) -> str | None:
         """``pg_last_wal_receive_lsn``. It is NULL unless ``pg_is_in_recovery()``."""
@@ -80,7 +84,7 @@ class NodeViews:
 
 
 def _lsn(index: int) -> str:
-    return "{:X}/{:X}".format(*divmod(index, 2**32))
+    return "{:X}/{:X}".format(*divmod(index << LSN_SHIFT, 2**32))
 
 
 def _host_and_port(address: str) -> tuple[str, int | None]:
