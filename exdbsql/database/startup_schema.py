@@ -50,7 +50,8 @@ _IGNORED_COMMAND: Final = re.compile(
 )
 _CONNECT: Final = re.compile(r"\\(c|connect)\b")
 _DATABASE_STATEMENTS: Final = frozenset((verb, "DATABASE") for verb in ("CREATE", "DROP", "ALTER"))
-_PUBLISHING: Final = re.compile(r"\bpublication\b|replica\s+identity", re.IGNORECASE)
+_PUBLICATION: Final = re.compile("publication", re.IGNORECASE)
+_IDENTITY: Final = re.compile(r"replica\s+identity\s+(full|nothing|using)", re.IGNORECASE)
 _COPY_LINE: Final = re.compile(r", line (\d+)")
 
 
@@ -82,17 +83,26 @@ def _definitions(dictionary: Dictionary) -> dict[str, Any]:
 def load_startup_schema(source: str | Path) -> Dictionary:
     """Read a start-up schema from a file or a text. Errors carry the file, line and column."""
     with schema_text(source) as text, hiding_passwords(), running_startup_schema(STARTUP_SPELLINGS):
-        statements = iter(ScriptReader(text).next_statement, None) if _PUBLISHING.search(text) else ()
-        starts = {first_keywords(one.text) for one in statements if _PUBLISHING.search(one.text)}
-        if ("CREATE", "PUBLICATION") in starts:
+        if _PUBLICATION.search(text) and _creates_publication(text):
             with running_startup_schema(PUBLISHER_SPELLINGS):
                 return _load(text, source, None)
-        if ("ALTER", "TABLE") in starts:
+        if _IDENTITY.search(text):
             log.warning("start-up schema: REPLICA IDENTITY has no effect, because the schema creates no publication")
         # A schema that feature level 1 accepts must give the same definitions as in all earlier releases.
         with suppress(Error):
             return _load(text, source, STARTUP_RULES)
         return _load(text, source, None)
+
+
+def _creates_publication(text: str) -> bool:
+    reader = ScriptReader(text)
+    with suppress(Error):  # The run of the script reports it with its position.
+        for statement in iter(reader.next_statement, None):
+            if (words := first_keywords(statement.text)) == ("CREATE", "PUBLICATION"):
+                return True
+            if words[:1] == ("COPY",) and _reads_stdin(statement.text):
+                reader.copy_data()
+    return False
 
 
 def _load(text: str, source: str | Path, overrides: Overrides | None) -> Dictionary:

@@ -87,6 +87,7 @@ or  CREATE TABLE name (...) [REPLICATED | DISTRIBUTED | LOCAL]""",
         | SET NOT NULL | DROP NOT NULL}
     | ADD [CONSTRAINT name] {UNIQUE (...) | CHECK (...) | FOREIGN KEY ...} | DROP CONSTRAINT [IF EXISTS] name
     | {ENABLE [REPLICA | ALWAYS] | DISABLE} TRIGGER {name | ALL | USER}
+    | REPLICA IDENTITY {DEFAULT | FULL | NOTHING | USING INDEX name}
     | RENAME [COLUMN] column TO name | RENAME TO name""",
     ),
     "DROP TABLE": ("remove tables with their rows and indexes", "DROP TABLE [IF EXISTS] name, ... [CASCADE]"),
@@ -100,6 +101,12 @@ or  CREATE TABLE name (...) [REPLICATED | DISTRIBUTED | LOCAL]""",
     "CREATE VIEW": ("create a view", "CREATE [OR REPLACE] VIEW name [(column, ...)] AS query"),
     "ALTER VIEW": ("rename a view", "ALTER VIEW [IF EXISTS] name RENAME TO name"),
     "DROP VIEW": ("remove views", "DROP VIEW [IF EXISTS] name, ... [CASCADE]"),
+    "CREATE PUBLICATION": (
+        "choose the changes that a consumer receives",
+        """CREATE PUBLICATION name
+    [FOR ALL TABLES | FOR {TABLE table [(column, ...)] [WHERE (condition)] | TABLES IN SCHEMA schema}, ...]
+    [WITH (publish = 'insert, update, delete, truncate', publish_via_partition_root = boolean)]""",
+    ),
     "CREATE SCHEMA": ("create a schema", "CREATE SCHEMA [IF NOT EXISTS] [name] [AUTHORIZATION role]"),
     "ALTER SCHEMA": ("change a schema", "ALTER SCHEMA name {RENAME TO name | OWNER TO role}"),
     "DROP SCHEMA": ("remove schemas", "DROP SCHEMA [IF EXISTS] name, ... [CASCADE]"),

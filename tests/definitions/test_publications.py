@@ -4,6 +4,7 @@ The transcript ``publications`` compares the statements and the catalogs with Po
 """
 
 from contextlib import closing, suppress
+from datetime import UTC, datetime
 
 import pytest
 
@@ -11,6 +12,7 @@ import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.database.startup_schema import load_startup_schema
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query.definitions.row_functions import condition_function
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
@@ -61,13 +63,24 @@ def test_several_publications_combine():
         sent("absent")
 
 
+def test_a_row_filter_does_not_depend_on_a_time_zone(database):
+    con = database.connect()
+    run(con, "SET TIME ZONE 'Asia/Tokyo'; CREATE TABLE t (at timestamptz)")
+    con.execute("CREATE PUBLICATION p FOR TABLE t WHERE (at > '2020-01-02 05:00' AND at::date = '2020-01-01')")
+    con.commit()
+    table = database.dictionary.tables["t"]
+    text = published(database.dictionary, "", ["p"], table).filters["insert"]
+    passes = condition_function(text, database.engine, table)
+    assert [passes((datetime(2020, 1, 1, hour, tzinfo=UTC),)) for hour in (19, 21)] == [False, True]
+
+
 def test_a_startup_schema_keeps_replica_identities_only_beside_a_publication(caplog):
     invalid = "CREATE INDEX i ON leaf (v); ALTER TABLE leaf REPLICA IDENTITY USING INDEX i;"
     for tables in (TABLES, "CREATE TABLE leaf (v text);", "CREATE TABLE leaf AS SELECT 1 AS v;"):
         assert not load_startup_schema(tables + FULL + invalid).replica_identities
     assert "REPLICA IDENTITY has no effect" in caplog.text
-    for rows in ("", "INSERT INTO root VALUES (1); UPDATE root SET k = 2;"):
-        known = load_startup_schema(TABLES + FULL + "CREATE /* all */ PUBLICATION p FOR ALL TABLES;" + rows)
+    for rows in ("", "COPY root (k, v) FROM stdin;\n1\tit's\n\\.\n"):
+        known = load_startup_schema(TABLES + FULL + rows + "CREATE /* all */ PUBLICATION p FOR ALL TABLES;")
         assert replica_identity(canonical(known), known.tables["leaf"]) == ("f", ("g", "v", "k"))
 
 

@@ -179,3 +179,10 @@ def literal_compared_with_composite(d):
 def type_in_missing_schema(d):
     """A cast reports that the type is missing, and PostgreSQL that its schema is."""
     return (d.expected.sqlstate, d.actual.sqlstate) == ("3F000", "42704") and d.actual.message.startswith('type "')
+
+
+@known
+def identity_of_an_unchanged_partition(d):
+    """Only the partitions in which a row changes need a replica identity (docs/publications.md)."""
+    table = re.match(r'cannot (?:update|delete from) table "(\w+)"', d.expected.message)
+    return table and any(re.search(rf"ATTACH PARTITION (\w+\.)?{table[1]} ", step) for step in d.steps)

@@ -42,7 +42,7 @@ def test_definitions_keep_their_meaning(postgresql, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [0, 5, 2, 11])
+@pytest.mark.parametrize("seed", [16, 5, 2, 11])
 def test_the_folder_of_a_release_opens(postgresql, seed):
     upgrade = Upgrade(postgresql)
     _, failure = upgrade.generate(seed, 150)

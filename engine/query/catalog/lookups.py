@@ -171,9 +171,7 @@ class Lookups(PartitionLookups, ObjectFunctions):
         if catalog == "pg_largeobject":
             one = LargeObjects(transaction).find(oid)
             return None if one is None else one.comment or None
-        catalogs = (
-            [catalog] if catalog else ["pg_class", "pg_type", "pg_constraint", "pg_namespace", "pg_proc", "pg_trigger"]
-        )
+        catalogs = [catalog] if catalog else [one for one in oids.CATALOGS if one != "pg_database"]
         found = self._source.about(oid).once(descriptions)
         return next(filter(None, (found.get((oid, one, 0)) for one in catalogs)), None)
 
