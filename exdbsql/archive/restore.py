@@ -5,6 +5,7 @@ in a separate replay, and then take over the final definitions as a node does th
 """
 
 import logging
+import os
 from collections.abc import Collection, Generator, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
@@ -54,7 +55,8 @@ def restore_place(
     warn: Warn = log.warning,
 ) -> BackupInfo:
     """Create the destinations from an archive or a single backup. `progress` starts again in each phase."""
-    if (store := archive_at(place, keys, is_required=moment != Moment())) is None:
+    is_folder = isinstance(place, str | Path) and os.path.isdir(place)
+    if (store := archive_at(place, keys, is_required=is_folder or moment != Moment())) is None:
         return restore_backup(place, destinations, token, node, progress, keys)
     for destination in destinations:
         check_destination(destination, token, node)
@@ -137,6 +139,7 @@ class _Builder:
                     manifest = self._load(engine, series, base, kinds)
                     has_later = base.taken_us >= target.time_us and target.entry == NEVER
                     replay = _Replay(engine, Player(engine, kinds), manifest, series, base.point, has_later)
+                    replay.is_complete = has_later and TableKind.LOCAL in kinds
                 if replay is not None:
                     self._follow(replay, series, base.point, target)
                     yield replay
@@ -170,7 +173,8 @@ class _Builder:
                 break
             elif target.entry == NEVER:
                 replay.has_later = True
-                break
+                if not joins:  # `_bridge` skips to the next entry.
+                    break
             if (done := min(point.time_us - start.time_us, total)) > reported + total // 1000:
                 self._progress(reported := done, total)
         replay.player.finish()
@@ -179,9 +183,9 @@ class _Builder:
 
     def _bridge(self, replay: _Replay, line: list[Series], target: Target) -> None:
         """Continue with the series of other nodes until none has a further replicated commit."""
-        tried = {replay.series: replay.point.entry}
+        tried: dict[Series, int] = {}
         while series := next((one for one in line if tried.get(one) != replay.point.entry), None):
-            start = seek(series, lambda point: (point.entry, point.time_us) <= (replay.point.entry, target.time_us))
+            start = seek(series, lambda point: point.entry <= replay.point.entry)
             if start.entry <= replay.point.entry:
                 self._follow(replay, series, start, target, joins=True)
             tried[series] = replay.point.entry
@@ -195,7 +199,8 @@ class _Builder:
             if is_beyond and target.includes(series, later):
                 return False
         is_exact = point.time_us == target.time_us and target.entry == NEVER
-        return replay.is_complete or is_exact or (not replay.is_blocked and (replay.has_later or target == Target()))
+        is_last = not replay.is_blocked and all(one.bases[-1].point.entry <= point.entry for one in line)
+        return replay.is_complete or is_exact or (is_last and (replay.has_later or target == Target()))
 
     def _unreachable(self, replay: _Replay | None, line: list[Series], target: Target) -> OperationalError:
         moment = "the end of the archive" if target.time_us == NEVER else shown(target.time_us)

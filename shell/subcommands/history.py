@@ -1,6 +1,7 @@
 """``exdbsql history``."""
 
 import sys
+from contextlib import suppress
 from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -80,7 +81,12 @@ def history(
                 if role in (None, commit.role) and any(map(matches, commit.changes)):
                     print_beside_bar(text(commit))
 
-    run_with_progress("history", work, "")
+    def until_pipe_closes(progress: "Progress") -> None:
+        with suppress(BrokenPipeError):
+            work(progress)
+
+    run_with_progress("history", until_pipe_closes, "")
+    sys.stdout.flush()  # click ends quietly if the pipe is closed.
     for problem in damage:
         warn(problem)
     sys.exit(bool(damage))

@@ -1,10 +1,13 @@
 """The nodes of a cluster archive independently, and a restore combines their series."""
 
+from datetime import UTC, datetime
+
 import pytest
 
 import exdbsql
 from waiting import eventually
 
+from ..confined_chain import confined_chain
 from ..real_nodes import nodes
 
 THREE = (1, 1, 1)
@@ -85,3 +88,43 @@ def test_a_lost_leader_leaves_no_gap_and_its_rows_follow_later_ddl(archive, tmp_
         archive.write(archiving(archive, old, leader), "UPDATE l SET v = 8")
     assert archive.restored("TABLE l", node=leader) == [(1, 8)]
     assert exdbsql.verify(archive.path).warnings == []
+
+
+def test_own_commits_do_not_hide_that_a_node_has_missed_entries(archive, tmp_path):
+    with nodes(tmp_path / "old", (1, 0)) as old:
+        con = archiving(archive, old, 1)
+        archive.write(con, "INSERT INTO t VALUES (1)", "INSERT INTO l VALUES (1)")
+        moment = datetime.now(UTC)
+        archive.write(con, "INSERT INTO l VALUES (2)")
+        assert archive.restored(ALL, to=moment) == [([1], [1])]
+        old.crash(1)
+        old.connect(0).execute("INSERT INTO t VALUES (2)")
+        old.start(1)
+        archiving(archive, old, 1)
+    assert archive.restored(ALL) == [([1, 2], [])]
+    with pytest.raises(exdbsql.OperationalError, match="has a gap there"):  # The archive lacks the time of that entry.
+        archive.restored(to=moment)
+
+
+@pytest.mark.slow
+def test_a_detached_node_has_its_own_timeline(archive, tmp_path):
+    with nodes(tmp_path / "old", (1, 0), is_disk=True) as old:
+        con = archiving(archive, old, 1)
+        archive.write(con, "INSERT INTO t VALUES (1)", "ALTER CLUSTER DETACH", "INSERT INTO l VALUES (1)")
+        archive.write(con, "INSERT INTO t VALUES (2)")
+        detached = archive.status(con).timeline
+        archive.write(con, "ALTER CLUSTER ATTACH DISCARD LOCAL CHANGES", "INSERT INTO t VALUES (3)")
+        attached = archive.status(con).timeline
+    assert archive.restored(ALL, timeline=detached) == [([1, 2], [1])]
+    assert archive.restored(ALL, timeline=attached) == [([1, 3], [1])]
+
+
+@pytest.mark.slow
+def test_a_hub_replays_changes_of_sealed_roles_and_its_exchanges(archive, tmp_path):
+    schema = "CREATE DISTRIBUTED TABLE sale (id bigserial PRIMARY KEY, v int)"
+    setup = ["GRANT ALL ON sale TO sites", "CREATE ROLE till LOGIN PASSWORD 'a'"]
+    with confined_chain(tmp_path, schema, sites=1, setup=setup) as chain:
+        archiving(archive, chain.made, 0)
+        chain.run(0, "ALTER ROLE till PASSWORD 'b'", "ALTER CLUSTER ADMIT SITE 1 AS site1 LOGINS (till)")
+        chain.run(1, "INSERT INTO sale (v) SELECT generate_series(1, 3000)", "SCATTER sale TO 0")
+    assert archive.restored("SELECT count(*), nextval('sale_id_seq') > max(id) FROM sale") == [(3000, True)]
