@@ -80,6 +80,7 @@ class Archiver:
         atexit.unregister(self.close)
         if self._is_closing or self._process != os.getpid():
             return
+        self._history.flush(sync=True)
         self._is_closing, self._progress_at = True, monotonic()
         self._task.wake()
         while self._task.is_running and monotonic() < self._progress_at + PATIENCE_S:
@@ -203,7 +204,7 @@ class Archiver:
             self._upload(series, base, pieces)
         log.info("archiving to %s in timeline %s", self._store.location, self._timeline)
         self._status = replace(self._status, gap_end=self._status.gap_start and base.point.time_us / 1e6)
-        self._shipper, self._has_grown = Shipper(self._history, series, mark.run, base.point), True
+        self._shipper, self._has_grown = Shipper(self._history, series, mark.run, base.point, self._proceed), True
         self._save(self._shipper)
         self._ship(self._shipper, time())
         if self._uploader is None or not self._uploader.is_alive():
@@ -242,7 +243,7 @@ class Archiver:
                 self._proceed(is_progress=False)
                 self._store.delete(name)
 
-    def _proceed(self, *, is_progress: bool) -> None:
+    def _proceed(self, *, is_progress: bool = True) -> None:
         """A thread that `close` has given up on must not touch the database or its directory."""
         if self._task.stopped.is_set():
             raise canceled()
@@ -250,7 +251,7 @@ class Archiver:
             self._progress_at = monotonic()
 
     def _save(self, shipper: Shipper) -> None:
-        self._proceed(is_progress=True)
+        self._proceed()
         series, gap = shipper.series, (self._status.gaps, self._status.gap_start, self._status.gap_end)
         state = [series.timeline, series.id, shipper.run, shipper.point, gap]
         self._history.files.create(_STATE, [json.dumps(state).encode()])
@@ -261,7 +262,7 @@ class Archiver:
         with suppress(OSError, Error, TypeError, ValueError):
             timeline, series_id, run, point, gap = json.loads(self._history.files.path(_STATE).read_bytes())
             series, (gaps, start, end) = Series(self._store, timeline, self._engine.node_id, series_id), gap
-            self._shipper = shipper = Shipper(self._history, series, run, Point(*map(int, point)))
+            self._shipper = shipper = Shipper(self._history, series, run, Point(*map(int, point)), self._proceed)
             self._timeline, self._needed = timeline, (run, shipper.point.number)
             self._status = replace(self._status, gaps=gaps, gap_start=start, gap_end=end)
             if shipper.point.number != self._history.place.position.number:

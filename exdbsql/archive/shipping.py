@@ -1,6 +1,6 @@
 """Uploads a node's history to a series, as byte ranges of its segments."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import IO
 
@@ -25,11 +25,11 @@ class ForkError(GapError):
 
 
 class Shipper:
-    """Continues a series with the commits of a `run` after `point`."""
+    """Continues a series with the commits of a `run` after `point`. `proceed` is called for each block."""
 
-    def __init__(self, history: History, series: Series, run: str, point: Point) -> None:
+    def __init__(self, history: History, series: Series, run: str, point: Point, proceed: Callable[[], None]) -> None:
         self.series, self.run, self.point = series, run, point
-        self._history = history
+        self._history, self._proceed = history, proceed
         self._offsets: dict[Path, int] = {}
 
     def next_segment(self) -> Segment | None:
@@ -66,25 +66,26 @@ class Shipper:
         first = self._offsets.get(segment.path) or _offset(segment, file, segment.body, start)
         last = _offset(segment, file, first, end)
         for _ in read_frames(file, first, last):  # Local damage must cause a new backup.
-            pass
+            self._proceed()
+        head = series.head(start, end, self._blocks(file, first, last))
         try:
-            series.put(start, series.head(start, end, _blocks(file, first, last)), _blocks(file, first, last))
+            series.put(start, head, self._blocks(file, first, last))
         except OperationalError as error:
             if error.sqlstate != DUPLICATE_FILE:
                 raise
             end, head, _ = series.get(start)  # It is this node's if an answer was lost or the process has crashed.
             last = _offset(segment, file, first, end)
-            if head != series.head(start, end, _blocks(file, first, last)):
+            if head != series.head(start, end, self._blocks(file, first, last)):
                 raise ForkError from None
         self.point, self._offsets = end, {segment.path: last}
+
+    def _blocks(self, file: IO[bytes], start: int, stop: int) -> Iterator[bytes]:
+        for offset in range(start, stop, BLOCK_BYTES):
+            self._proceed()
+            file.seek(offset)
+            yield file.read(min(BLOCK_BYTES, stop - offset))
 
 
 def _offset(segment: Segment, file: IO[bytes], start: int, point: Point) -> int:
     commits = () if point.number >= segment.end.number else read_commits(file, start, segment.size)
     return next((one.start for one in commits if one.position.number > point.number), segment.size)
-
-
-def _blocks(file: IO[bytes], start: int, stop: int) -> Iterator[bytes]:
-    for offset in range(start, stop, BLOCK_BYTES):
-        file.seek(offset)
-        yield file.read(min(BLOCK_BYTES, stop - offset))

@@ -112,10 +112,10 @@ def test_a_detached_node_has_its_own_timeline(archive, tmp_path):
         con = archiving(archive, old, 1)
         archive.write(con, "INSERT INTO t VALUES (1)", "ALTER CLUSTER DETACH", "INSERT INTO l VALUES (1)")
         archive.write(con, "INSERT INTO t VALUES (2)")
-        detached = archive.status(con).timeline
+        detached, moment = archive.status(con).timeline, datetime.now(UTC)
         archive.write(con, "ALTER CLUSTER ATTACH DISCARD LOCAL CHANGES", "INSERT INTO t VALUES (3)")
         attached = archive.status(con).timeline
-    assert archive.restored(ALL, timeline=detached) == [([1, 2], [1])]
+    assert archive.restored(ALL, timeline=detached, to=moment) == [([1, 2], [1])]
     assert archive.restored(ALL, timeline=attached) == [([1, 3], [1])]
 
 

@@ -3,12 +3,13 @@
 import re
 import shutil
 import threading
+import time
 from datetime import UTC, datetime, timedelta
 
 import pytest
 
 import exdbsql
-from exdbsql.archive import archiver, restore
+from exdbsql.archive import archiver, restore, shipping
 from exdbsql.archive.layout import list_series
 from exdbsql.archive.reading import parse_time
 from exdbsql.archive.retention import expired
@@ -48,8 +49,8 @@ def test_every_moment_is_listed_and_restored(archive, name):
         con.execute("DROP TABLE t")
     listed = archive.history()
     assert [line[2:] for line in listed] == [["exdb", text] for text in (*steps.values(), "drop table t")]
-    for (time, rows), following in zip(states, listed[1:], strict=True):
-        assert archive.restored(query, to=time) == archive.restored(query, before=following[0]) == rows
+    for (moment, rows), following in zip(states, listed[1:], strict=True):
+        assert archive.restored(query, to=moment) == archive.restored(query, before=following[0]) == rows
     assert archive.history("--action", "delete", "--table", "public.t") == listed[2:3]
     assert archive.history("--min-rows", 100, "--table", "t") == listed[1:3]
     assert archive.history("--since", listed[2][1], "--until", listed[3][1]) == listed[2:4]
@@ -161,6 +162,24 @@ def test_a_hung_store_stops_neither_commits_nor_closing(archive, monkeypatch):
     archive.connect().close()
     released.set()
     assert (archive.restored(), len(archive.objects("backups"))) == ([1, 2], 1)
+
+
+def test_closing_waits_while_one_large_object_makes_progress(archive, monkeypatch):
+    clock = [time.monotonic()]
+
+    def slowly(chunks):
+        for chunk in chunks:
+            clock[0] += archiver.PATIENCE_S / 4
+            time.sleep(0.02)
+            yield chunk
+
+    monkeypatch.setattr(archiver, "monotonic", lambda: clock[0])
+    monkeypatch.setattr(shipping, "BLOCK_BYTES", 1000)
+    with archive.connect(None) as con:
+        archive.write(con, CREATE)
+        monkeypatch.setattr(Store, "put", lambda store, name, chunks, **more: PUT(store, name, slowly(chunks), **more))
+        con.execute("INSERT INTO t SELECT generate_series(1, 3000)")
+    assert len(archive.restored()) == 3000
 
 
 def test_a_copied_and_a_restored_database_get_their_own_timelines(archive):
