@@ -100,7 +100,8 @@ class ReplicationHandler(MessageHandler):
     def _send_batch(self, sender: Sender) -> None:
         if pings := monotonic() - max(self.heard_at, self._pinged_at) >= min(_PING_S, self.timeout_s / 2):
             self._pinged_at = monotonic()
-        self._output.buffer += backend.messages(b"d", self._in_pool(sender.batch, pings))
+        if pings or sender.is_due:
+            self._output.buffer += backend.messages(b"d", self._in_pool(sender.batch, pings))
         self._output.flush()
         if not sender.has_more:
             fibers.sleep(POLL_S)

@@ -26,7 +26,7 @@ _DATA, _KEEPALIVE, _STATUS = Struct("!cQQq"), Struct("!cQq?"), Struct("!cQQQq?")
 
 
 class Sender:
-    """Holds a slot until `close`. Only `receive` may run in an event loop.
+    """Holds a slot until `close`. Only `receive` and `is_due` may run in an event loop.
 
     Attributes:
         has_more: whether the last batch has left messages that are ready.
@@ -43,6 +43,7 @@ class Sender:
             self._stack = stack.pop_all()
         self._slots, self.has_more = slots, True
         self._messages: Iterator[Message | None] | None = None
+        self._history, self._segments = slots.session.engine.history, object()
         self._announced, self._saved_at = -1, monotonic()
         slots.progress["state"] = "catchup"
 
@@ -61,6 +62,12 @@ class Sender:
         if wants_reply:
             self._announced = -1
 
+    @property
+    def is_due(self) -> bool:
+        """Whether `batch` may have work."""
+        has_news = self.has_more or self._announced < 0 or self._history.segments() is not self._segments
+        return has_news or monotonic() - self._saved_at >= SAVE_S
+
     def batch(self, wants_reply: bool) -> list[bytes]:
         """The next messages. There are none while the node is in doubt whether it still holds the slot."""
         self._slots.require_attribute()
@@ -69,7 +76,8 @@ class Sender:
             return []
         if monotonic() - self._saved_at >= SAVE_S:
             self._save()
-        self._messages = self._messages or self._decoder.messages(inf)
+        if self._messages is None:
+            self._segments, self._messages = self._history.segments(), self._decoder.messages(inf)
         for step, message in enumerate(self._messages):
             if message is None or not step % 32:
                 give_way()

@@ -65,6 +65,7 @@ def test_a_subscriber_copies_under_writes_and_outlives_its_node(tmp_path, subscr
             eventually(works, "the other nodes commit")
         if fault == "pause":  # A subscriber has no timeout for connecting.
             subscriber.execute(f"ALTER SUBSCRIPTION s CONNECTION '{cluster.url(1)}'")
+            subscriber.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_subscription")
         eventually(is_equal, "the subscriber has the same rows")
         if fault == "pause":
             cluster.kill(0)

@@ -2,10 +2,12 @@
 
 import select
 import struct
+from contextlib import closing
 
 import psycopg
 import pytest
 
+from exdbsql.daemon.local_cluster import LocalCluster
 from exdbsql.streaming import slots
 from waiting import eventually
 
@@ -150,3 +152,15 @@ def test_the_login_needs_the_attribute(sql, conninfo):
     sql.execute("CREATE USER u")
     with pytest.raises(psycopg.OperationalError, match="replication role"):
         psycopg.connect(conninfo, user="u", replication="database")
+
+
+@pytest.mark.slow
+def test_a_node_that_is_cut_off_ends_its_streams(tmp_path):
+    with LocalCluster.create(tmp_path / "c") as cluster:
+        url = f"{cluster.url(0)}?replication=database"
+        with closing(psycopg.connect(url, autocommit=True)) as wal:
+            wal.execute("CREATE_REPLICATION_SLOT s LOGICAL pgoutput")
+            start(wal)
+            cluster.kill(1)
+            cluster.kill(2)
+            assert "replication slot" in ending(wal)

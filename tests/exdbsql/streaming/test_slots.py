@@ -220,3 +220,22 @@ def test_a_slot_of_a_node_has_the_rows_that_exchanges_bring(cluster):
     with pytest.raises(exdbsql.OperationalError) as caught:
         read(other)
     assert caught.value.detail == "It follows node 0."
+
+
+def test_a_site_has_only_its_own_slots(tmp_path):
+    with nodes(tmp_path, (1, 0), "CREATE LOCAL TABLE own (k int)", start=False, is_disk=True) as cluster:
+        cluster.start(0)
+        history = cluster.start(1, hub_only=True).engine.history
+        cluster.ready()
+        run(cluster.connect(0), CREATE)
+        for sql in f"SELECT {GET}", CREATE:
+            with pytest.raises(exdbsql.Error) as caught:
+                run(site := cluster.connect(1), sql)
+            assert caught.value.hint.startswith("Connect to a voter") and not history.is_recording
+        run(site, "SET replication_slot_scope = node; CREATE PUBLICATION p FOR TABLE own")
+        run(
+            site, "SELECT pg_create_logical_replication_slot('n', 'pgoutput'); INSERT INTO own VALUES (1); TRUNCATE own"
+        )
+        options = "'proto_version', '1', 'publication_names', 'p'"
+        rows = run(site, f"SELECT data FROM pg_logical_slot_get_binary_changes('n', NULL, NULL, {options})")
+        assert bytes(data[0] for (data,) in rows) == b"BRICBRDC" and b"own\0f" in rows[5][0]
