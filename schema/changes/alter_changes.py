@@ -23,7 +23,7 @@ from exdbsql.schema.changes.alter_rules import (
 from exdbsql.schema.changes.exclusion_changes import add_exclusion
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
 from exdbsql.schema.changes.policy_changes import set_row_security
-from exdbsql.schema.changes.replica_identity import set_replica_identity
+from exdbsql.schema.changes.replica_identity import before_dropping_not_null, set_replica_identity
 from exdbsql.schema.changes.table_changes import with_own_sequence
 from exdbsql.schema.changes.trigger_changes import require_no_constraint_trigger, set_firing
 from exdbsql.schema.changes.type_rules import require_types
@@ -66,7 +66,6 @@ from exdbsql.schema.model.expressions import (
 )
 from exdbsql.schema.model.object_errors import in_use, wrong_kind
 from exdbsql.schema.model.parts import value_of, with_entries
-from exdbsql.schema.model.published import replica_identity
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.stored_texts import StoredText, with_texts
 from exdbsql.schema.model.table import Check, Column, IndexDef, Table, UniqueKey
@@ -351,10 +350,8 @@ def _set_not_null(dictionary: Dictionary, table: Table, action: SetNotNull) -> D
     if not action.not_null and column.identity is not None:
         message = f'column "{action.name}" of relation "{table.name}" is an identity column'
         raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR)
-    kind, identifying = replica_identity(dictionary, table)
-    if not action.not_null and kind == "i" and action.name in identifying:
-        message = f'column "{action.name}" is in index used as replica identity'
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION)
+    if not action.not_null:
+        dictionary = before_dropping_not_null(dictionary, table, action.name)
     if column.not_null is action.not_null:
         return dictionary
     return with_table(dictionary, _with_column(table, replace(column, not_null=action.not_null)))

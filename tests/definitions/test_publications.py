@@ -92,6 +92,26 @@ def test_a_replica_identity_does_not_make_a_database_differ_from_its_schema_file
     assert (database.dictionary.difference(file), database.dictionary.digest()) == ([], file.digest())
 
 
+@pytest.mark.parametrize(
+    "action", [*(f"REPLICA IDENTITY USING INDEX {one}" for one in ("t_b_key", "plain", "sum")), "ALTER a DROP NOT NULL"]
+)
+def test_an_unfit_index_is_an_error_only_beside_a_publication(database, action):
+    con = database.connect()
+    con.autocommit = True
+    run(con, "CREATE TABLE t (a int NOT NULL UNIQUE, b int UNIQUE); ALTER TABLE t REPLICA IDENTITY USING INDEX t_a_key")
+    run(con, "CREATE INDEX plain ON t (a); CREATE UNIQUE INDEX sum ON t ((a + 1)); CREATE PUBLICATION p")
+    with pytest.raises(exdbsql.Error, match="as replica identity"):
+        con.execute(f"ALTER TABLE t {action}")
+    run(con, "DROP PUBLICATION p; CREATE DATABASE other")
+    with closing(database.open_session(database="other")) as other:
+        run(other, "CREATE PUBLICATION p; COMMIT")
+    con.execute(f"ALTER TABLE t {action}")
+    assert con.session.take_notices()[0].startswith('WARNING: table "t" has no replica identity')
+    con.execute("CREATE PUBLICATION p FOR TABLE t")
+    with pytest.raises(exdbsql.Error, match="does not have a replica identity"):
+        con.execute("DELETE FROM t")
+
+
 def test_they_belong_to_a_database(database):
     con = database.connect()
     con.autocommit = True

@@ -186,3 +186,10 @@ def identity_of_an_unchanged_partition(d):
     """Only the partitions in which a row changes need a replica identity (docs/publications.md)."""
     table = re.match(r'cannot (?:update|delete from) table "(\w+)"', d.expected.message)
     return table and any(re.search(rf"ATTACH PARTITION (\w+\.)?{table[1]} ", step) for step in d.steps)
+
+
+@known
+def unfit_identity_without_publications(d):
+    """It is an error only in a database with a publication (docs/publications.md)."""
+    is_accepted = "as replica identity" in d.expected.message and not d.actual.sqlstate
+    return is_accepted and not d.session.require("SELECT 1 FROM pg_publication")

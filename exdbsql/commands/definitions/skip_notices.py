@@ -40,6 +40,10 @@ def skip_notices(statement: ddl.DdlStatement, before: Dictionary, after: Diction
                 yield _exists(f'enum label "{label}"', states.DUPLICATE_OBJECT)
         case ddl.AlterTable(name=name, actions=steps) if name in before.tables:
             yield from _skipped_actions(steps, before.tables[name])
+            may_lose = not {actions.SetReplicaIdentity, actions.SetNotNull}.isdisjoint(map(type, steps))
+            if may_lose and after.replica_identities.get(name) == ("i", None):
+                detail = "Its index must be a unique one on NOT NULL columns, and neither partial nor deferrable."
+                yield Notice(f'WARNING: table "{bare_name(name)}" has no replica identity', detail=detail)
         case (
             ddl.AlterTable(name=name, if_exists=True)
             | ddl.AlterIndex(name=name, if_exists=True)
