@@ -46,8 +46,8 @@ FLUSH_S: Final = 0.05
 TRIM_S: Final = 1.0
 RETRY_S: Final = 5.0
 """A new run begins so long after a failure."""
-_LARGE_BYTES: Final = 64 << 10
-"""What a large commit counts as in the queue."""
+_ROW_BYTES, _LEAST_BYTES, _MOST_BYTES = 200, 64 << 10, 2 << 20
+"""What a large commit counts as in the queue. The upper bound keeps a few huge commits from causing a gap."""
 
 Stamp: TypeAlias = tuple[int, str]
 """The time of a commit in microseconds, and its role."""
@@ -152,7 +152,12 @@ class History:
         """Whether later commits will be added to a run. This needs no lock."""
         return self.is_recording and run == self.place.run and not self.writer.has_failed(run)
 
-    def flush(self, sync: bool = False) -> None:
+    @property
+    def is_behind(self) -> bool:
+        """Whether a large commit should wait, because each queued one keeps its rows in memory. This needs no lock."""
+        return self.writer.backlog > _MOST_BYTES * 2 and self._task.is_running
+
+    def flush(self) -> None:
         """Make the earlier commits durable and readable. This needs no lock."""
         self.writer.flush()
 
@@ -306,7 +311,8 @@ class History:
             return Item(mark, database.dictionary, (frame,), len(frame))
         tables, reader = incoming or [frozen(*one) for one in changes], database.begin(read_only=True)
         frames = large_commit(head, self._ddl, tables, reader.snapshot)
-        return Item(mark, database.dictionary, frames, _LARGE_BYTES, reader.end)
+        size = min(_LEAST_BYTES + _ROW_BYTES * sum(len(writes) for _, writes in changes), _MOST_BYTES)
+        return Item(mark, database.dictionary, frames, size, reader.end)
 
     def _moved_sequences(self, is_entry: bool) -> list[tuple[int, int]]:
         """An entry repeats the moves of node-local commits, because some readers take only entries."""

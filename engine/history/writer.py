@@ -63,9 +63,14 @@ class Writer:
         self._failed_runs: set[str] = set()
 
     @property
+    def backlog(self) -> int:
+        """The sum of the sizes of the queued items."""
+        return self._queued_bytes - self._written_bytes
+
+    @property
     def is_full(self) -> bool:
         """Whether the queue has reached its limit."""
-        return self._queued_bytes - self._written_bytes > MOST_QUEUED_BYTES
+        return self.backlog > MOST_QUEUED_BYTES
 
     def put(self, item: Item) -> None:
         """Add an item."""

@@ -168,7 +168,7 @@ class Archiver:
         """The history is synced first, so that a recovery keeps the bytes that the store has."""
         mark = mark or self._history.place
         if self._needed != (mark.run, mark.position.number):
-            self._history.flush(sync=True)
+            self._history.flush()
         while shipper.ship(Point(mark.time_us, *mark.position)):
             self._has_grown, self._current_at = True, max(self._current_at, shipper.point.time_us / 1e6)
             self._save(shipper)
@@ -186,7 +186,7 @@ class Archiver:
     def _snapshot(self, stack: ExitStack) -> tuple[Mark, Base, Iterator[bytes]]:
         mark, taken, pieces = self._source.base_backup(stack)
         self._has_begun.set()
-        self._history.flush(sync=True)
+        self._history.flush()
         if not self._history.is_live(mark.run) or (self._engine.in_cluster and not mark.cluster):
             raise BusyError("the history of commits is not being recorded")
         return mark, Base(Point(mark.time_us, *mark.position), max(as_microseconds(taken), mark.time_us)), pieces

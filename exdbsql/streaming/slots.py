@@ -137,7 +137,7 @@ class SessionSlots:
             with engine.commit_lock:
                 history.retain(token.hex(), lambda segment: True)
                 mark = history.mark()
-            history.flush(sync=True)
+            history.flush()
             if not history.is_live(mark.run):
                 raise OperationalError("the history of commits cannot be written", sqlstate="58030")
             source = self.keeper.cluster, engine.node_id, mark.run if self.follows_node else ""

@@ -3,6 +3,7 @@
 import errno
 import shutil
 from random import Random
+from unittest.mock import Mock
 
 import pytest
 
@@ -160,6 +161,19 @@ def test_recovery_keeps_times_and_roles(recorded):
     after = [commit for commit, _ in recorded.reader().read()]
     assert [commit[:4] for commit in after] == before
     assert (after[1].sequences[0][1], after[2].role) == (42, "clerk")
+
+
+def test_only_large_commits_wait_for_the_thread(recorded, monkeypatch):
+    recorded.run("CREATE TABLE t AS SELECT generate_series(1, 1100) AS n")
+    history, backlogs = recorded.history, []
+    with monkeypatch.context() as patch:
+        patch.setattr(recorder, "_MOST_BYTES", 100_000)
+        patch.setattr(history, "_task", Mock(is_running=True))
+        patch.setattr("exdbsql.cluster.threads.fibers.sleep", lambda _: history.flush())
+        for rows in (1100, 1100, 1100, 1, 1, 1100):
+            recorded.run(f"UPDATE t SET n = n WHERE n <= {rows}")
+            backlogs.append(history.writer.queued - history.writer.written)
+    assert backlogs == [1, 2, 3, 4, 5, 1]
 
 
 def fail_with(error):
