@@ -11,14 +11,6 @@ from .shrinking import shrink
 from .upgrades import Upgrade
 
 
-@pytest.fixture
-def postgresql():
-    if not servers.POSTGRESQL:
-        pytest.skip("EXDBSQL_POSTGRESQL is not set")
-    with closing(servers.PostgreSQL()) as server:
-        yield server
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize(("target", "seeds"), [("node", [10]), soak("node", [11, 12]), ("cluster", [20])])
 def test_programs_agree_with_postgresql(postgresql, target, seeds):
