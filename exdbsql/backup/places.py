@@ -9,7 +9,7 @@ from typing import BinaryIO, cast
 
 from exdbsql.backup.encryption import AGE_MAGIC, Keys
 from exdbsql.backup.files import as_path, atomic_file, blocks, file_errors, write_all
-from exdbsql.backup.information import PathName, Place
+from exdbsql.backup.information import Place
 from exdbsql.backup.stores import Store, is_url, open_store, spooled
 from exdbsql.schema.errors import InvalidParameterError, OperationalError
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE, UNDEFINED_FILE
@@ -23,7 +23,7 @@ def name_of(place: Place) -> Path | str:
         raise InvalidParameterError("path: the file must be open in binary mode")
     if hasattr(place, "read"):
         return name if isinstance(name := getattr(place, "name", None), str) else "<stream>"
-    return as_path(cast(PathName, place))
+    return as_path(place)
 
 
 def save(place: Place, chunks: Iterable[bytes], keys: Keys, magic: bytes) -> None:

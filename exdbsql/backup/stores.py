@@ -6,6 +6,7 @@ existing one, XX001 for damaged encryption, and otherwise those of file access. 
 
 import os
 import re
+import time
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
@@ -144,6 +145,9 @@ class _Folder(Store):
             path.unlink()
             sync_folder(path.parent)
             with suppress(OSError):  # not empty
+                for leftover in path.parent.glob(f"*{UNFINISHED}"):  # of a crash
+                    if time.time() - leftover.stat().st_mtime > timedelta(days=1).total_seconds():
+                        leftover.unlink()
                 for parent in path.parents[: name.count("/")]:
                     parent.rmdir()
 
@@ -175,8 +179,12 @@ class _Bucket(Store):
         timeout = timedelta(seconds=int(options.pop("timeout", 30)))
         # `timeout` would limit a whole download. `read_timeout` limits silence.
         client: dict[str, object] = {"timeout": timedelta(days=7), "read_timeout": timeout, "connect_timeout": timeout}
-        if options.get("endpoint", "").startswith("http:"):
-            client["allow_http"] = True
+        if url.startswith("s3"):  # With client options, obstore ignores AWS_ALLOW_HTTP.
+            given = (os.environ.get(f"AWS_ENDPOINT{suffix}") for suffix in ("_URL_S3", "_URL", ""))
+            if endpoint := options.pop("endpoint", None) or next(filter(None, given), None):
+                options["endpoint"], client["allow_http"] = endpoint, endpoint.startswith("http:")
+                if os.environ.get("AWS_ENDPOINT_URL_S3", endpoint) != endpoint:  # obstore would prefer it.
+                    raise InvalidParameterError(f"{option}: the endpoint differs from AWS_ENDPOINT_URL_S3")
         with self._errors(""):
             retries = {"max_retries": 4, "retry_timeout": timeout}
             self._client = self._library.store.from_url(

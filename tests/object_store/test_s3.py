@@ -1,6 +1,7 @@
 """Stores and backups on an S3 server."""
 
 import traceback
+from contextlib import nullcontext
 
 import pytest
 from click.testing import CliRunner
@@ -48,3 +49,13 @@ def test_the_commands_take_a_url(s3, tmp_path, monkeypatch):
     assert run("verify", url).startswith("s3://backups/shop/a.backup is intact")
     run("restore", url, "./copy")
     assert run("shell", "./copy", "-tc", "TABLE t") == "47\n"
+
+
+@pytest.mark.parametrize("variable", ["AWS_ENDPOINT", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"])
+def test_the_environment_gives_the_endpoint_unless_the_url_does(s3, monkeypatch, variable):
+    address, endpoint = s3.url("a").split("?endpoint=")
+    monkeypatch.setenv(variable, endpoint)
+    open_store(address).put("b", [b"1"])
+    monkeypatch.setenv(variable, f"{endpoint}/other")
+    with fails("22023", "differs from") if variable.endswith("S3") else nullcontext():
+        assert list(open_store(s3.url("a")).list()) == [("b", 1)]
