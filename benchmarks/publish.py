@@ -52,6 +52,7 @@ SECTIONS = {
     "sites": Section("sites.py", "--sites 2 --history 200 --collected 2000 --idle-seconds 1"),
     "many-sites": Section("many_sites.py", "--sites 3 --seconds 1"),
     "confined": Section("confined_exchange.py", "--rows 100 --rounds 1"),
+    "history": Section("history.py", f"{BRIEFLY} --nodes 1"),
     "faults": Section("faults.py", "--faults kill --seconds 1"),
     "busy": Section("busy_machine.py", "--seconds 2 --processes 1 --clients 1"),
     "search": Section("search.py", "--rows 10000 --runs 20 --seconds 0 --workloads jsonb exclusion"),

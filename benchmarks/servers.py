@@ -88,6 +88,7 @@ def exdbsql_nodes(
     network: DelayedNetwork | None = None,
     program: Sequence[str] = ("-m", "exdbsql"),
     memory: str = "",
+    sections: str = "",
 ) -> Iterator[list[str]]:
     """Run `exdbsql serve` with the default settings, in memory or on disk. The leader's URL comes last.
 
@@ -97,6 +98,7 @@ def exdbsql_nodes(
         network: carries the messages between the nodes.
         program: the arguments with which Python runs exdbsql's command line.
         memory: the memory limit of each node, if any.
+        sections: further TOML for each node.
     """
     ports = free_ports(3 * count)
     bound = dialed = ports[count : 2 * count]
@@ -121,6 +123,7 @@ def exdbsql_nodes(
                 + (memory and f'memory = "{memory}"\n')
                 + f'state_dir = "state{node}"\n[sql]\nlisten = "127.0.0.1:{ports[node]}"\n{security}'
                 + (section if cluster or count > 1 else "")
+                + sections
             )
             command = [sys.executable, *program, "serve", "-c", str(config)]
             servers.append(stack.enter_context(child(command, config.with_suffix(".log"))))
