@@ -26,6 +26,7 @@ SMALL_BYTES: Final = 256 * 1024
 """A larger commit is ordered on disk."""
 
 _WAITING, _DELETED, _SENT = 1, 2, 3
+_ABSENT: Final[Any] = None
 
 
 class Constraints:
@@ -149,11 +150,11 @@ class _Ordering(Generic[T]):
             if number not in self._states:
                 yield from self._with_predecessors(number)
         for number, (table_id, _, new, _) in enumerate(self._updates.values()):
-            is_deleted = self._states.get(number, None)[0] == _DELETED
+            is_deleted = self._states.get(number, _ABSENT)[0] == _DELETED
             yield (self._tables[table_id], "update", None, new) if is_deleted else None
 
     def _delete(self, number: int) -> Change[T]:
-        table_id, old, _, _ = self._updates.get(number, None)
+        table_id, old, _, _ = self._updates.get(number, _ABSENT)
         self._states.update([(number, (_DELETED, None))])
         return self._tables[table_id], "update", old, None
 
@@ -161,7 +162,7 @@ class _Ordering(Generic[T]):
         """A depth-first search whose stack is in `_states`."""
         self._states.update([(number, (_WAITING, None))])
         while number is not None:
-            (table_id, old, new, _), following = self._updates.get(number, None), self._states.get(number, None)[1]
+            (table_id, old, new, _), following = self._updates.get(number, _ABSENT), self._states.get(number, None)[1]
             for value in self._tables[table_id].values(new):
                 if (holder := self._holders.get(value, number)) == number:
                     continue
@@ -170,7 +171,7 @@ class _Ordering(Generic[T]):
                     following = holder
                     yield None
                     break
-                if self._states.get(holder, None)[0] == _WAITING:
+                if self._states.get(holder, _ABSENT)[0] == _WAITING:
                     yield self._delete(number)
                     break
             else:
