@@ -162,7 +162,10 @@ class _Ordering(Generic[T]):
         """A depth-first search whose stack is in `_states`."""
         self._states.update([(number, (_WAITING, None))])
         while number is not None:
-            (table_id, old, new, _), following = self._updates.get(number, _ABSENT), self._states.get(number, None)[1]
+            (table_id, old, new, _), following = (
+                self._updates.get(number, _ABSENT),
+                self._states.get(number, _ABSENT)[1],
+            )
             for value in self._tables[table_id].values(new):
                 if (holder := self._holders.get(value, number)) == number:
                     continue
