@@ -80,7 +80,7 @@ class Archiver:
         atexit.unregister(self.close)
         if self._is_closing or self._process != os.getpid():
             return
-        self._history.flush(sync=True)
+        self._history.flush()
         self._is_closing, self._progress_at = True, monotonic()
         self._task.wake()
         while self._task.is_running and monotonic() < self._progress_at + PATIENCE_S:
