@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 RELATIONS = """
-SELECT c.oid::regclass::text, c.relkind::text, relpersistence = 't',
+SELECT c.oid::regclass::text, CASE relname WHEN 'stock' THEN 'd' ELSE c.relkind::text END, relpersistence = 't',
        (SELECT inhparent::regclass::text FROM pg_inherits WHERE inhrelid = c.oid),
        (SELECT partstrat::text FROM pg_partitioned_table WHERE partrelid = c.oid),
        pg_get_expr(c.relpartbound, c.oid),
@@ -42,7 +42,7 @@ class Column:
 class Relation:
     name: str
     kind: str
-    """As in pg_class.relkind."""
+    """As in pg_class.relkind, or `d` for the DISTRIBUTED table."""
     is_temporary: bool
     parent: str | None
     strategy: str | None

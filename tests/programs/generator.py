@@ -13,6 +13,7 @@ another feature is drawn. Results must not depend on the order of rows, the time
 import importlib
 import itertools
 import random
+from contextlib import contextmanager
 from pathlib import Path
 
 from . import catalog, values
@@ -57,7 +58,7 @@ class Generator(random.Random):
         self.history = []
         self.savepoints = []
         self._names, self._key = itertools.count(1), SMALL
-        self._relations = self._focus = None
+        self._relations = self._focus = self._only = None
 
     def steps(self, count, reference):
         """Yield about `count` steps. `reference()` returns the current session in PostgreSQL."""
@@ -139,11 +140,22 @@ class Generator(random.Random):
 
     def table(self, kinds="rp", *, partitions=False):
         """Pick a relation. It is often the previous one, so that features meet."""
+        if self._only:
+            return self._only
         tables = [table for table in self.relations(kinds) if partitions or not table.parent]
         same = [table for table in tables if table.name == self._focus]
         table = self.pick(same if same and self.chance(0.65) else tables)
         self._focus = table.name
         return table
+
+    @contextmanager
+    def only(self, table):
+        """Make other features use this table."""
+        self._only = table
+        try:
+            yield
+        finally:
+            self._only = None
 
     def column(self, table, types=None):
         return self.pick(column for column in table.columns if types is None or column.type in types)

@@ -6,6 +6,8 @@ A step is one line. It is a statement for the current session, or one of these c
     \snapshot N     begin a REPEATABLE READ transaction on a further connection to node N
     \old QUERY      run a query in that transaction
     \move T PLACE   set the `storage` of a table, which PostgreSQL lacks
+    \counters COLS  create the DISTRIBUTED table `stock` with the counters n and m; PostgreSQL gets an ordinary table
+    \everywhere SQL change `stock` on each node before any exchange, and as often in PostgreSQL
     \restart N...   stop these nodes and start them again; all sessions end
     \kill N...      the same with SIGKILL
     \dump TOOL      continue on a restored dump of `exdbsql` or `pg_dump`; all sessions end
@@ -137,11 +139,34 @@ class Runner:
             expected = self._session("check", 0, self._postgresql).run(query)
             if everything or table in self._named or expected != self._checked.get(table):
                 self._checked[table] = expected
+                if table == "stock":
+                    self._exchange()
                 for node in range(self._target.size):
                     actual = self._session("check", node, self._target).run(query)
                     if not self._agree(query, expected, actual, f" on node {node}"):
                         raise Diverged
         self._named.clear()
+
+    def _exchange(self):
+        """Other nodes compute a counter from its hidden totals, so this makes errors in them visible."""
+        if self._target.size > 1:
+            sessions = [self._session("check", node, self._target) for node in range(self._target.size)]
+            for session in sessions:
+                session.require("SELECT FROM pg_class LIMIT 1")  # Each node must have applied the last ALTER TABLE.
+            sessions[0].require("GATHER stock FROM 1, 2")
+            sessions[0].require("SCATTER stock TO 1, 2")
+
+    def _do_counters(self, columns):
+        reference, tested = self._pair("check", 0)
+        reference.require(f"CREATE TABLE IF NOT EXISTS stock ({columns})")
+        tested.require(f"CREATE DISTRIBUTED TABLE IF NOT EXISTS stock ({columns}) WITH (counters = 'n, m')")
+
+    def _do_everywhere(self, statement):
+        for node in range(self._target.size):
+            if not self._agree(statement, *(session.run(statement) for session in self._pair("check", node))):
+                raise Diverged
+        self._named.add("stock")
+        self._compare_tables(everything=False)
 
     def _do_session(self, number):
         self._current = int(number)
@@ -175,6 +200,8 @@ class Runner:
         self._disconnect()
         for view in self._stored("m"):  # A restore refreshes them.
             self._statement(f"REFRESH MATERIALIZED VIEW {view}")
+        if tool == "pg_dump":  # It does not record the kind of a table.
+            self._statement("DROP TABLE IF EXISTS stock")
         self._disconnect()
         self._target.dump_and_restore(tool)
         self._resume()

@@ -8,7 +8,7 @@ from long_runs import soak
 from . import generator, servers
 from .runner import Comparison
 from .shrinking import shrink
-from .upgrades import Upgrade
+from .upgrades import WRITERS, Upgrade
 
 
 @pytest.mark.slow
@@ -34,11 +34,15 @@ def test_definitions_keep_their_meaning(postgresql, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [16, 5, 2, 11])
-def test_the_folder_of_a_release_opens(postgresql, seed):
+@pytest.mark.parametrize("first", [0, 5, 2, 11])
+def test_the_folder_of_a_release_opens(postgresql, first):
+    """A program can leave no rows. The next seed with the same writer then follows."""
     upgrade = Upgrade(postgresql)
-    _, failure = upgrade.generate(seed, 150)
-    assert failure is None, f"python -m tests.programs {seed} --target releases --length 150\n{failure}"
+    for seed in range(first, 4 * len(WRITERS), len(WRITERS)):
+        _, failure = upgrade.generate(seed, 150)
+        assert failure is None, f"python -m tests.programs {seed} --target releases --length 150\n{failure}"
+        if upgrade.counts["rows"]:
+            break
     assert upgrade.counts["rows"] > 0
 
 

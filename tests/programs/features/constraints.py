@@ -52,7 +52,7 @@ def add_foreign_key(g):
         "SELECT conrelid::regclass::text, quote_ident(attname), format_type(atttypid, atttypmod)"
         " FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND conkey = ARRAY[attnum]"
         " WHERE conrelid >= 16384 AND contype IN ('p', 'u') AND NOT condeferrable"
-        " AND NOT pg_is_other_temp_schema(connamespace)"
+        " AND NOT pg_is_other_temp_schema(connamespace) AND conname <> 'stock_pkey'"
     )
     table, column = g.table(), g.name("c")
     actions = ["CASCADE", "CASCADE", "SET NULL", "SET NULL", "NO ACTION"]
