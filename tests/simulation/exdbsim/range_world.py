@@ -8,6 +8,7 @@ The engines are the state machines of the replicas. A forced recovery ends each 
 - Nodes at the same position have the same ledger.
 """
 
+from collections import Counter
 from functools import partial
 
 from exdbsim.checks import Violation
@@ -89,7 +90,7 @@ class RangeWorld(Scenario):
     def __init__(self, seed):
         super().__init__(seed)
         self.sign, self.machine = -1 if seed % 4 == 3 else 1, partial(RangeMachine, self)
-        self.used, self.floors = set(), {0: 0}
+        self.used, self.floors, self.reached = set(), {0: 0}, Counter()
         self.nodes = [Node(self.consensus, one, None if seed % 5 == 4 else Disk()) for one in range(3)]
 
     def run(self):
@@ -108,7 +109,11 @@ class RangeWorld(Scenario):
         return self.counts
 
     def draw(self, node, number=None):
-        floor = [value for index, value in self.floors.items() if index <= node.machine.position][-1]
+        """After a crash, the saved ranges may follow a later setval than the replica has applied again."""
+        applied = max(index for index in self.floors if index <= node.machine.position)
+        floor = min(
+            value for at, value in self.floors.items() if at == applied or applied < at <= self.reached[node.id]
+        )
         drawn = [node.own.next(node.sequence) for _ in range(number or self.rng.choice((1, 5, 60)))]
         for value in filter(None, drawn):
             if value in self.used:
@@ -137,6 +142,7 @@ class RangeWorld(Scenario):
     def start(self, node, disk):
         """The replica may forget that its last entries were committed."""
         world = self.consensus
+        self.reached[node.id] = max(self.reached[node.id], node.machine.position)
         world.crash(world.nodes[node.id])
         world.start(world.nodes[node.id])
         self.nodes[node.id] = Node(world, node.id, disk)
