@@ -48,6 +48,8 @@ def use_counters(g):
 
 
 def _add_concurrently(g):
+    """The sum of a plain `numeric` has the largest scale among its totals, which PostgreSQL cannot know."""
     _, key, *counters = g.table("d").columns[:4]
-    counter, where = g.choice(counters), g.maybe(f" WHERE {key} >= {g.constant(key)}")
+    counter = g.pick(one for one in counters if one.type != "numeric")
+    where = g.maybe(f" WHERE {key} >= {g.constant(key)}")
     return f"\\everywhere UPDATE stock SET {counter} = {counter} + {g.randint(-5, 5)}{where}"
