@@ -82,7 +82,7 @@ class CounterMerge:
         mine, dot = target.dot[:2], source.dot[:2]
         is_known_there = mine in there.knowledge.received or there.may_skip(mine)
         if is_theirs and not here.has_seen(dot, source.row) and (not is_ours or is_known_there or dot > mine):
-            return Merged(row, dot, tally)
+            return Merged(source.row, dot, tally)  # Its numerics have the scale that the sender shows.
         return Merged(row, mine if is_ours and (is_theirs or not is_known_there) else SETTLED_HERE, tally)
 
     def overruling(self, mine: Dot | None, discarded: Dot) -> Dot:

@@ -288,3 +288,10 @@ def test_a_concurrent_sale_adds_to_the_result_of_any_statement(start, script):
     run(hub, SELL)
     send(site, hub)
     assert run(hub, "SELECT id, n FROM t ORDER BY 1") == expected
+
+
+def test_all_nodes_show_a_counter_with_the_same_scale(start):
+    hub, site, _ = start("numeric")
+    run(site, "UPDATE t SET n = 1.25; UPDATE t SET n = 1.5")
+    send(site, hub)
+    assert run(hub, "SELECT n::text FROM t") == [("1.5",)]
