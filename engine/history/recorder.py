@@ -344,6 +344,7 @@ class History:
         if data_folder is None:
             return
         self.files.open(folder := data_folder.absolute() / FOLDER)
+        self.limit_bytes = _stored_limit(folder)
         for last in self.files.own[-1:]:
             self.place = Mark(last.run, last.cluster, last.end, last.end_us)
         if os.path.exists(folder / ARCHIVE):
@@ -395,11 +396,13 @@ class History:
             limit = min(self.limit_bytes, self.writer.room())  # at most half of what would be free without it
             if loses := files.trim(partial(_is_needed, readers), limit):
                 log.warning("the history of commits exceeds its limit of %d MB, and loses its oldest part", limit >> 20)
-            self._remember_archive()
+            self._remember_settings()
             return loses
         return False
 
-    def _remember_archive(self) -> None:
+    def _remember_settings(self) -> None:
+        if self.limit_bytes != _stored_limit(self.files.path("")):
+            self.files.create("limit", [b"%d" % self.limit_bytes])
         if ARCHIVE not in self._readers:
             self.files.path(ARCHIVE).unlink(missing_ok=True)
         elif not self.files.path(ARCHIVE).exists():
@@ -415,7 +418,13 @@ class History:
                     self.is_recording = False
                     self.files.remove()
                 elif self.is_recording:
-                    self._remember_archive()
+                    self._remember_settings()
+
+
+def _stored_limit(folder: Path) -> int:
+    with suppress(OSError, ValueError):
+        return int((folder / "limit").read_bytes())
+    return LIMIT_BYTES
 
 
 def _is_needed(readers: dict[str, Callable[[Segment], bool] | None], segment: Segment) -> bool:

@@ -5,6 +5,7 @@
     000000000007.segment    two HEADER frames, with its place and with the definitions there, and then commits
     000000004711-90.copy    a segment of another node, which has the replicated commits after index 90 up to 4711
     archived                if it exists, the history continues while the database is opened without its archive
+    limit                   the limit in bytes, which applies after a restart until another is set
 """
 
 import os

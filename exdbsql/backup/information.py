@@ -66,7 +66,7 @@ class ArchiveParams:
         retention: the period within which every moment can be restored.
         backup_interval: the time between backups. The retention limits it.
         recipients: the age public keys for which the archive is encrypted.
-        history_limit: the most bytes of commits that wait on the node. The default is 4 GB.
+        history_limit: the most bytes of commits that wait on the node. The default is the last one, or 4 GB.
     """
 
     url: PathName

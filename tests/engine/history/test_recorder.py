@@ -229,6 +229,17 @@ def test_a_missing_commit_is_a_gap(recorded, monkeypatch, tmp_path, fault):
     assert recorded.changes() == [(None, (2,))]
 
 
+def test_a_raised_limit_applies_from_the_next_start(recorded, monkeypatch):
+    monkeypatch.setattr(writer, "SEGMENT_BYTES", 1)
+    monkeypatch.setattr(recorder, "LIMIT_BYTES", 1)
+    recorded.history.limit_bytes = 1 << 20
+    recorded.run("CREATE TABLE t AS SELECT 1 AS n")
+    recorded.history.trim()
+    recorded.crash()
+    recorded.history.trim()
+    assert recorded.changes() == [(None, (1,))]
+
+
 def test_the_files_go_with_the_last_reader(recorded):
     with recorded.engine.commit_lock:
         recorded.history.release(ARCHIVE)
