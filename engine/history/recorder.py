@@ -23,10 +23,10 @@ from time import monotonic
 from typing import Any, Final, Protocol, TypeAlias
 from weakref import proxy
 
-from exdbsql.engine.history.encoding import NO_DDL, Ddl, TableChanges, frozen, large_commit, small_commit
+from exdbsql.engine.history.encoding import NO_DDL, SMALL_ROWS, Ddl, TableChanges, frozen, large_commit, small_commit
 from exdbsql.engine.history.records import Position
 from exdbsql.engine.history.segments import Mark, Segment, SegmentFiles
-from exdbsql.engine.history.writer import Item, Owner, Writer
+from exdbsql.engine.history.writer import MOST_QUEUED_BYTES, Item, Owner, Writer
 from exdbsql.engine.log.redo import LoggedChanges, LoggedDatabase, Merge, dots_to_wire, merges_to_wire
 from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
 from exdbsql.schema.errors import BusyError, Error
@@ -48,6 +48,7 @@ RETRY_S: Final = 5.0
 """A new run begins so long after a failure."""
 _ROW_BYTES, _LEAST_BYTES, _MOST_BYTES = 200, 64 << 10, 2 << 20
 """What a large commit counts as in the queue. The upper bound keeps a few huge commits from causing a gap."""
+_UNDELAYED_ROWS: Final = 16
 
 Stamp: TypeAlias = tuple[int, str]
 """The time of a commit in microseconds, and its role."""
@@ -152,10 +153,10 @@ class History:
         """Whether later commits will be added to a run. This needs no lock."""
         return self.is_recording and run == self.place.run and not self.writer.has_failed(run)
 
-    @property
-    def is_behind(self) -> bool:
-        """Whether a large commit should wait, because each queued one keeps its rows in memory. This needs no lock."""
-        return self.writer.backlog > _MOST_BYTES * 2 and self._task.is_running
+    def delays(self, rows: int) -> bool:
+        """Whether a commit of so many rows should wait, so that the queue does not overflow. This needs no lock."""
+        most = 2 * _MOST_BYTES if rows > SMALL_ROWS else MOST_QUEUED_BYTES // 4
+        return rows > _UNDELAYED_ROWS and self.writer.backlog > most and self._task.is_running
 
     def flush(self) -> None:
         """Make the earlier commits durable and readable. This needs no lock."""

@@ -5,15 +5,13 @@ from functools import partial
 from time import perf_counter
 
 from exdbsql.cluster.replica.lock_epochs import locks_lost
-from exdbsql.cluster.threads import callbacks, fibers
+from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.common.cancellation import BUSY
 from exdbsql.engine.ddl.ddl_commits import is_repeatable
 from exdbsql.engine.ddl.rebase import rebase
 from exdbsql.engine.ddl.resolution import catch_up
 from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_concurrent
-from exdbsql.engine.history.encoding import SMALL_ROWS
-from exdbsql.engine.history.recorder import FLUSH_S
 from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.system.transaction_ids import lost_id, write_outcome
@@ -223,8 +221,14 @@ class Committer:
         locks.counters.commits += 1
 
     def _await_history(self, transaction: Transaction) -> None:
-        while self._engine.history.is_behind and sum(len(one.writes) for one in transaction.overlays) > SMALL_ROWS:
-            fibers.sleep(FLUSH_S)
+        rows = sum(len(one.writes) for one in transaction.overlays)
+
+        def wait() -> None:
+            while self._engine.history.delays(rows):
+                self._locks.pause()
+
+        if self._engine.history.delays(rows):
+            self._guard.running.run(wait)
 
     def _write_system_rows(self, transaction: Transaction) -> None:
         """These rows need no locks, so they are written after those of the commit are taken."""

@@ -169,11 +169,20 @@ def test_only_large_commits_wait_for_the_thread(recorded, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(recorder, "_MOST_BYTES", 100_000)
         patch.setattr(history, "_task", Mock(is_running=True))
-        patch.setattr("exdbsql.cluster.threads.fibers.sleep", lambda _: history.flush())
+        patch.setattr(recorded.con.session.coordination.__class__, "pause", lambda _: history.flush())
         for rows in (1100, 1100, 1100, 1, 1, 1100):
             recorded.run(f"UPDATE t SET n = n WHERE n <= {rows}")
             backlogs.append(history.writer.queued - history.writer.written)
     assert backlogs == [1, 2, 3, 4, 5, 1]
+
+
+def test_the_wait_of_a_batch_obeys_the_timeout(recorded, monkeypatch):
+    recorded.run("CREATE TABLE t (n int)", "INSERT INTO t SELECT generate_series(1, 20)", "SET statement_timeout = 500")
+    with monkeypatch.context() as patch, pytest.raises(OperationalError, match="timeout"):
+        patch.setattr(recorder, "MOST_QUEUED_BYTES", 0)
+        patch.setattr(recorded.history, "_task", Mock(is_running=True))
+        recorded.run("INSERT INTO t SELECT generate_series(1, 20)")
+    assert recorded.engine.table("t").count() == 20
 
 
 def fail_with(error):
