@@ -40,7 +40,7 @@ class StoreContract:
             assert file.read() == b"12"
         store.put("a/b", [b"4"], head=b"head")
         data = b"".join(store.stream("a/b"))
-        assert data.startswith(b"head") and list(store.list()) == [("a/b", len(data))]
+        assert data.startswith(b"head") and list(store.list()) == ["a/b"]
         for _ in range(2):
             store.delete("a/b")
         with fails("58P01", "a/b does not exist"), store.open("a/b"):
@@ -55,7 +55,7 @@ class StoreContract:
         for folder in ("", "a/", "a/1/", "c/"):
             for after in ("", "a", "a/", "a/1/xx", *names):
                 expected = sorted(name for name in names if name.startswith(folder) and name > after)
-                assert [entry.name for entry in store.list(folder[:-1], after)] == expected, (folder, after)
+                assert list(store.list(folder[:-1], after)) == expected, (folder, after)
 
     @pytest.mark.parametrize("size", [1, PART_BYTES + 100_000])
     def test_an_interrupted_put_keeps_the_earlier_object(self, store, size):

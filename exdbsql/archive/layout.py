@@ -31,6 +31,8 @@ from exdbsql.backup.stores import Store, spooled
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
+SALT_BYTES: Final = 16
+"""Secret bytes precede the commits. Otherwise, the digest of an encrypted object would confirm guesses of its rows."""
 _MAGIC: Final = b"exdbsql commits1"
 _HEAD: Final = Struct(">16s3Q32s")
 """The magic, the point at the end, and a digest. A writer can read it without a secret key. Then gzip data follows."""
@@ -114,7 +116,7 @@ class Series:
 
     def starts(self, first: Point) -> Iterator[Point]:
         """List the points at which objects begin, from `first` on."""
-        for name, _ in self.store.list(f"commits/{self}", self.name(first)[:-1]):
+        for name in self.store.list(f"commits/{self}", self.name(first)[:-1]):
             with suppress(ValueError):
                 if (found := re.search(rf"/{_POINT}$", name)) and (start := _point(*found.groups())) >= first:
                     yield start
@@ -139,7 +141,7 @@ class Series:
 
     @contextmanager
     def open(self, start: Point) -> Iterator[tuple[IO[bytes], Point]]:
-        """Yield the commits of an object as a file, and their end. Damage raises XX001 before any commit is read."""
+        """Yield the salt and the commits as a file, and their end. Damage raises XX001 before any commit is read."""
         name, (end, head, rest) = self.store.describe(self.name(start)), self.get(start)
         with SpooledTemporaryFile(8 * BLOCK_BYTES) as file:
             with spooled(name, rest, self.store.keys) as packed, file_errors(Path(gettempdir())):
@@ -167,7 +169,7 @@ def _unpacked_into(file: IO[bytes], packed: IO[bytes]) -> Iterator[bytes]:
 def list_series(store: Store) -> list[Series]:
     """All series of an archive, by the time of their oldest backup. Objects with other names are ignored."""
     found: dict[str, Series] = {}
-    for name, _ in store.list("backups"):
+    for name in store.list("backups"):
         if parts := _BACKUP.fullmatch(name):
             timeline, node, series_id, taken, *point = parts.groups()
             with suppress(ValueError):

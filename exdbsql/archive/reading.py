@@ -8,7 +8,7 @@ from itertools import takewhile
 from pathlib import Path
 from typing import cast
 
-from exdbsql.archive.layout import Point, Series, as_microseconds, list_series, shown
+from exdbsql.archive.layout import SALT_BYTES, Point, Series, as_microseconds, list_series, shown
 from exdbsql.backup.encryption import Keys
 from exdbsql.backup.information import PathName, Place
 from exdbsql.backup.places import name_of
@@ -52,12 +52,12 @@ def archive_at(place: Place, keys: Keys, *, is_required: bool = False) -> Store 
 
 
 def timelines(store: Store, wanted: str | None = None) -> list[list[Series]]:
-    """The series of each timeline. `wanted` selects a timeline or a single series."""
+    """The series of each timeline. `wanted` selects a timeline, or series with commas between them."""
     if not (every := list_series(store)):
         raise OperationalError(f"{store.location} contains no archive", sqlstate=UNDEFINED_FILE)
     found: dict[str, list[Series]] = {}
     for series in every:
-        if wanted in (None, series.timeline, str(series)):
+        if wanted in (None, series.timeline) or str(series) in map(str.strip, str(wanted).split(",")):
             found.setdefault(series.timeline, []).append(series)
     if not found:
         raise InvalidParameterError(f"the archive has no timeline {wanted!r}", detail=periods(every))
@@ -67,7 +67,7 @@ def timelines(store: Store, wanted: str | None = None) -> list[list[Series]]:
 def end_of(series: Series) -> int:
     """The last time that a series covers, if it is intact."""
     times = [series.bases[-1].taken_us]
-    for commit in commits(series, seek(series, lambda point: True), lambda problem: None):
+    for commit in commits(series, seek(series, lambda point: True)):
         times[1:] = [commit.time_us]
     return max(times)
 
@@ -76,6 +76,7 @@ def periods(every: list[Series]) -> str:
     """One line for each series."""
     return "\n".join(
         f"timeline {one.timeline}, node {one.node}: {shown(one.bases[0].point.time_us)} to {shown(end_of(one))}"
+        f" (series {one})"
         for one in every
     )
 
@@ -97,7 +98,7 @@ def noting_damage(note: Warn) -> Iterator[None]:
         note(error.message)
 
 
-def commits(series: Series, point: Point, note: Warn, *, skips: bool = False) -> Iterator[Commit]:
+def commits(series: Series, point: Point, note: Warn = bool, *, skips: bool = False) -> Iterator[Commit]:
     """Yield the commits after a point from `seek`. At a missing or damaged object, call `note`, and end or skip it."""
     expected: Point | None = point
     for start in series.starts(point):
@@ -109,7 +110,7 @@ def commits(series: Series, point: Point, note: Warn, *, skips: bool = False) ->
             return
         expected = None
         with noting_damage(note), series.open(start) as (file, end):
-            yield from read_commits(file)
+            yield from read_commits(file, SALT_BYTES)
             expected = end
     if expected is not None and expected < series.bases[-1].point:
         note(f"{series.store.describe(series.name(expected))} is missing")

@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 
 from exdbsql.archive.layout import Base, Point, Series, as_time, shown
 from exdbsql.archive.reading import Warn, archive_at, commits, end_of, noting_damage, periods, point_of, seek
-from exdbsql.archive.targets import NEVER, Moment, Target, choose
+from exdbsql.archive.targets import NEVER, Moment, Target, choose, with_whole_transactions
 from exdbsql.backup.encryption import Keys
 from exdbsql.backup.file_format import MANIFEST, REPLICATED, BackupFile, Manifest, chunk_summary, encode
 from exdbsql.backup.files import file_errors
@@ -60,7 +60,7 @@ def restore_place(
         return restore_backup(place, destinations, token, node, progress, keys)
     for destination in destinations:
         check_destination(destination, token, node)
-    line, target = choose(store, moment)
+    line, target = choose(store, moment, warn)
     default = (target.series or min(line, key=lambda one: one.node)).node if node is None else node
     wanted = {default if one.params is None else one.params.nodeId for one in destinations}
     with TemporaryDirectory(prefix="exdbsql-restore-") as folder:
@@ -119,6 +119,8 @@ class _Builder:
                 yield from self._own_rows(own, target._replace(entry=point.entry), dictionary)
         for problem in self._damage:
             self._warn(problem)
+        if dictionary.access.admissions:
+            self._warn("the passwords are sealed, and work only with the former cluster secret")
         self.state_id = repr((timeline, point.entry if in_cluster else point, sequences)).encode()
         place = manifest.info.cluster_id, point.entry, min(wanted.intersection(nodes) or nodes)
         info = BackupInfo(manifest.info.database, as_time(point.time_us), self._rows, *place, tuple(nodes), True)
@@ -209,6 +211,8 @@ class _Builder:
             has_gap = any(one.bases[0].point.time_us > replay.point.time_us for one in line)
             reason = "the archive has a gap there" if has_gap else "the archive ends earlier"
             hint = f"The last moment before it that can be restored is '{shown(replay.point.time_us)}'."
+            if not (has_gap or self._damage):
+                hint += " If nothing was committed after it, omit --to."
         return OperationalError(
             f"cannot restore {moment}: {'; '.join(self._damage) or reason}",
             sqlstate=DATA_CORRUPTED if self._damage else OBJECT_NOT_IN_PREREQUISITE_STATE,
@@ -223,8 +227,11 @@ class _Builder:
             for one in doubtful:
                 self._warn(f"{subject} are older than the definition of {one.store.name!r} ({one.fate})")
 
+        asked, own_tables = target, {table.id for table in dictionary.tables.values() if table.kind in OWN}
+        if (target := with_whole_transactions(own, asked, own_tables)) != asked:
+            self._warn(f"{subject} are those of {shown(target.time_us)}, so that a transaction stays whole")
         with self._replayed(own, target, OWN) as replay:
-            if target.series in own and (replay is None or not replay.is_complete):
+            if asked.series in own and (replay is None or not replay.is_complete):
                 raise self._unreachable(replay, own, target)
             if replay is None:
                 self._warn(f"{subject} are missing, because it has no earlier backup")

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import IO
 
-from exdbsql.archive.layout import Point, Series
+from exdbsql.archive.layout import SALT_BYTES, Point, Series
 from exdbsql.backup.files import BLOCK_BYTES
 from exdbsql.engine.history.recorder import History
 from exdbsql.engine.history.records import read_commits, read_frames
@@ -80,6 +80,7 @@ class Shipper:
         self.point, self._offsets = end, {segment.path: last}
 
     def _blocks(self, file: IO[bytes], start: int, stop: int) -> Iterator[bytes]:
+        yield self.run.encode().ljust(SALT_BYTES)[:SALT_BYTES]  # It is random, and the same in each attempt.
         for offset in range(start, stop, BLOCK_BYTES):
             self._proceed()
             file.seek(offset)

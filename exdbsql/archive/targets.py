@@ -1,12 +1,15 @@
 """Turns the moment that the user asks for into a timeline and a place in it."""
 
 import re
+from collections.abc import Container, Iterator
 from datetime import datetime
+from functools import partial
 from itertools import chain, combinations
+from operator import eq
 from typing import Final, NamedTuple
 
 from exdbsql.archive.layout import Point, Series
-from exdbsql.archive.reading import Warn, commit_id, commits, end_of, parse_time, periods, seek, timelines
+from exdbsql.archive.reading import Warn, commit_id, commits, end_of, parse_time, periods, point_of, seek, timelines
 from exdbsql.backup.stores import Store
 from exdbsql.schema.errors import InvalidParameterError
 
@@ -36,7 +39,7 @@ class Target(NamedTuple):
         return point.entry <= self.entry and (point.time_us <= self.time_us or (is_entry and self.entry != NEVER))
 
 
-def choose(store: Store, moment: Moment) -> tuple[list[Series], Target]:
+def choose(store: Store, moment: Moment, warn: Warn) -> tuple[list[Series], Target]:
     """Return the series of the only timeline that fits, and the target."""
     to, before, timeline = moment
     if to is not None and before is not None:
@@ -53,6 +56,8 @@ def choose(store: Store, moment: Moment) -> tuple[list[Series], Target]:
             raise InvalidParameterError("; ".join([f"the archive has no commit {before}", *damage]), hint=hint)
     elif to is not None and len(found) > 1:
         found = [one for one in found if _covers(one[0], target.time_us)] or found
+        if len(found) == 1:  # The database of another may only have been idle.
+            warn(f"the archive has several timelines, and only {found[0][0][0].timeline} covers this time")
     if len(found) > 1:
         detail, hint = periods(list(chain(*(line for line, _ in found)))), "Choose one with --timeline."
         raise InvalidParameterError("the archive has several timelines", detail=detail, hint=hint)
@@ -79,12 +84,41 @@ def _before(line: list[Series], wanted: str, note: Warn) -> Target | None:
 
 
 def _refuse_copies(line: list[Series], target: Target) -> None:
-    """The series of a node overlap only if two copies of it have run at once."""
+    """Two series of a node come from copies of it if they overlap in time, or if their logs may differ."""
     for older, newer in combinations(line, 2):
         start = Point(newer.bases[0].taken_us + 1, 0, 0)
-        if older.node == newer.node and start.time_us <= target.time_us and any(older.starts(start)):
+        if older.node != newer.node or (target.time_us < start.time_us and target.entry == NEVER):
+            continue
+        if any(older.starts(start)) or not _have_one_log(older, newer):
             raise InvalidParameterError(
                 f"two copies of node {older.node} have written to timeline {older.timeline}",
-                detail=periods([older, newer]),
-                hint=f"Choose one with --timeline {older} or --timeline {newer}.",
+                detail=periods(line),
+                hint="Give --timeline the series of one copy, separated by commas.",
             )
+
+
+def _have_one_log(older: Series, newer: Series) -> bool:
+    """A node that has gone back in the log must have received the same entries again."""
+    after = max(older.bases[0].point.entry, newer.bases[0].point.entry)
+    if not (older.in_cluster and any(_entries(older, after))):
+        return True
+    matches = map(eq, _entries(older, after), _entries(newer, after))
+    return next(matches, False) and all(matches)
+
+
+def _entries(series: Series, after: int) -> Iterator[object]:
+    for commit in commits(series, seek(series, lambda point: point.entry <= after)):
+        if commit.is_entry and commit.position.entry > after:
+            yield commit.position.entry, commit.role, commit.ddl, commit.tables, commit.inner_parts
+
+
+def with_whole_transactions(own: list[Series], target: Target, own_tables: Container[int]) -> Target:
+    """Delay a node's target until its last restored entry with own rows, which node-local commits may have overtaken."""
+    for series in own:
+        for commit in commits(series, seek(series, partial(target.includes, series))):
+            if commit.position.entry - commit.is_entry >= target.entry:
+                break
+            is_late = commit.is_entry and not commit.ddl and not target.includes(series, point_of(commit))
+            if is_late and any(table[0] in own_tables for table in commit.tables):
+                target = Target(commit.time_us, target.entry, series, commit.position.number)
+    return target

@@ -14,7 +14,7 @@ from datetime import timedelta
 from itertools import chain
 from pathlib import Path
 from tempfile import TemporaryFile, gettempdir
-from typing import BinaryIO, Final, NamedTuple, cast
+from typing import BinaryIO, Final, cast
 from urllib.parse import parse_qsl
 
 from exdbsql.backup.encryption import AGE_MAGIC, Keys
@@ -32,13 +32,6 @@ _OPTIONS: Final = {
     "region": r"[\w-]+",
     "timeout": r"[1-9]\d{0,4}",
 }
-
-
-class Entry(NamedTuple):
-    """An object and its stored size in bytes."""
-
-    name: str
-    size: int
 
 
 class Store(ABC):
@@ -66,23 +59,23 @@ class Store(ABC):
         """The decrypted object as a seekable file."""
         return spooled(self.describe(name), self.stream(name), self.keys)
 
-    def list(self, folder: str = "", after: str = "") -> Iterator[Entry]:
+    def list(self, folder: str = "", after: str = "") -> Iterator[str]:
         """The objects at any depth in `folder` whose full names sort after `after`, in order.
 
         It reads one whole folder at a time, because some servers do not sort, and then skip objects after an offset.
         """
-        for entry in sorted(self._children(folder and folder.rstrip("/") + "/")):
-            if not entry.name.endswith("/"):
-                yield from [entry] if entry.name > after else []
-            elif entry.name > after or after.startswith(entry.name):
-                yield from self.list(entry.name, after)
+        for name in sorted(self._children(folder and folder.rstrip("/") + "/")):
+            if not name.endswith("/"):
+                yield from [name] if name > after else []
+            elif name > after or after.startswith(name):
+                yield from self.list(name, after)
 
     @abstractmethod
     def stream(self, name: str) -> Iterator[bytes]:
         """The bytes of an object as they are stored."""
 
     @abstractmethod
-    def _children(self, folder: str) -> Iterator[Entry]:
+    def _children(self, folder: str) -> Iterator[str]:
         """The contents of a folder, in any order. The names of folders end with a slash."""
 
     @abstractmethod
@@ -133,12 +126,11 @@ class _Folder(Store):
             except FileNotFoundError:
                 raise self._missing(name) from None
 
-    def _children(self, folder: str) -> Iterator[Entry]:
+    def _children(self, folder: str) -> Iterator[str]:
         with file_errors(path := Path(self.location, folder)), suppress(FileNotFoundError), os.scandir(path) as entries:
             for entry in entries:
                 if not entry.name.endswith((UNFINISHED, "lost+found")):
-                    with suppress(FileNotFoundError):
-                        yield Entry(folder + entry.name + "/" * entry.is_dir(), entry.stat().st_size)
+                    yield folder + entry.name + "/" * entry.is_dir()
 
     def delete(self, name: str) -> None:
         with file_errors(path := Path(self.location, name)), suppress(FileNotFoundError):
@@ -195,13 +187,11 @@ class _Bucket(Store):
         with self._errors(name):
             yield from map(bytes, self._client.get(name).stream(BLOCK_BYTES))
 
-    def _children(self, folder: str) -> Iterator[Entry]:
+    def _children(self, folder: str) -> Iterator[str]:
         with self._errors(folder):
             found = self._client.list_with_delimiter(folder or None)
-        yield from (
-            Entry(one["path"], one["size"]) for one in found["objects"] if f"{one['path']}/".lstrip("/") != folder
-        )
-        yield from (Entry(f"{name}/", 0) for name in found["common_prefixes"])
+        yield from (one["path"] for one in found["objects"] if f"{one['path']}/".lstrip("/") != folder)
+        yield from (f"{name}/" for name in found["common_prefixes"])
 
     def delete(self, name: str) -> None:
         with self._errors(name), suppress(FileNotFoundError):

@@ -72,20 +72,17 @@ def history(
         if lists_periods:
             click.echo(periods(list(chain(*lines))))
             return
-        for line in lines:
-            if len(lines) > 1:
-                print_beside_bar(f"timeline {line[0].timeline}")
-            start, end = max(first, line[0].bases[0].point.time_us), min(last, max(map(end_of, line)))
-            for commit in summaries(line, first, last, damage.append):
-                progress(max(min(commit.time_us, end) - start, 0), end - start)
-                if role in (None, commit.role) and any(map(matches, commit.changes)):
-                    print_beside_bar(text(commit))
-
-    def until_pipe_closes(progress: "Progress") -> None:
         with suppress(BrokenPipeError):
-            work(progress)
+            for line in lines:
+                if len(lines) > 1:
+                    print_beside_bar(f"timeline {line[0].timeline}")
+                start, end = max(first, line[0].bases[0].point.time_us), min(last, max(map(end_of, line)))
+                for commit in summaries(line, first, last, damage.append):
+                    progress(max(min(commit.time_us, end) - start, 0), end - start)
+                    if role in (None, commit.role) and any(map(matches, commit.changes)):
+                        print_beside_bar(text(commit))
 
-    run_with_progress("history", until_pipe_closes, "")
+    run_with_progress("history", work, "")
     sys.stdout.flush()  # click ends quietly if the pipe is closed.
     for problem in damage:
         warn(problem)

@@ -58,4 +58,4 @@ def test_the_environment_gives_the_endpoint_unless_the_url_does(s3, monkeypatch,
     open_store(address).put("b", [b"1"])
     monkeypatch.setenv(variable, f"{endpoint}/other")
     with fails("22023", "differs from") if variable.endswith("S3") else nullcontext():
-        assert list(open_store(s3.url("a")).list()) == [("b", 1)]
+        assert list(open_store(s3.url("a")).list()) == ["b"]

@@ -1,10 +1,14 @@
 """The nodes of a cluster archive independently, and a restore combines their series."""
 
+import re
+import shutil
 from datetime import UTC, datetime
+from functools import partial
 
 import pytest
 
 import exdbsql
+from exdbsql.cluster.host import runtime
 from waiting import eventually
 
 from ..confined_chain import confined_chain
@@ -128,3 +132,105 @@ def test_a_hub_replays_changes_of_sealed_roles_and_its_exchanges(archive, tmp_pa
         chain.run(0, "ALTER ROLE till PASSWORD 'b'", "ALTER CLUSTER ADMIT SITE 1 AS site1 LOGINS (till)")
         chain.run(1, "INSERT INTO sale (v) SELECT generate_series(1, 3000)", "SCATTER sale TO 0")
     assert archive.restored("SELECT count(*), nextval('sale_id_seq') > max(id) FROM sale") == [(3000, True)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("secret", [{}, {"secret": "another secret, made after the loss"}], ids=["same", "new"])
+def test_the_logins_of_a_hub_after_the_loss_of_its_disk(archive, tmp_path, secret, caplog):
+    with confined_chain(tmp_path, setup=["CREATE ROLE till LOGIN PASSWORD 'a'"]) as chain:
+        archive.write(archiving(archive, chain.made, 0), "ALTER ROLE exdb PASSWORD 'b'")
+        chain.stop(0)
+        shutil.rmtree(tmp_path / "0")
+        params = chain.made.params(0, **chain.settings(0) | secret)
+        exdbsql.restore(archive.path, tmp_path / "0", exdbsql.load_dictionary(chain.made.schema), params, token="a")
+        chain.start(0, **secret)
+        chain.made.ready(0)
+        assert "passwords are sealed" in caplog.text
+        if secret:
+            chain.run(0, "ALTER ROLE exdb PASSWORD 'b'", "ALTER ROLE till PASSWORD 'a'")
+        chain.admit(1)
+        for login in ("exdb:b@", "till:a@"):
+            chain.client(0, login).close()
+
+
+@pytest.mark.slow
+def test_a_node_that_catches_up_from_a_snapshot_takes_a_new_backup(archive, tmp_path, monkeypatch):
+    monkeypatch.setattr(runtime, "ReplicaConfig", partial(runtime.ReplicaConfig, compact_entries=4))
+    with nodes(tmp_path / "old", (1, 0), is_disk=True) as old:
+        hub, con = (archiving(archive, old, node) for node in range(2))
+        archive.write(con, "INSERT INTO l VALUES (1)")
+        old.crash(1)
+        for n in range(60):
+            hub.execute(f"INSERT INTO t VALUES ({n})")
+        hub.execute("ALTER TABLE l ADD v int")
+        old.open(1)
+        archive.write(con := archiving(archive, old, 1), "INSERT INTO l VALUES (2)")
+        old.listen(1)
+        eventually(lambda: archive.status(con).gap_end)
+        everywhere(archive, old, [con, hub], "INSERT INTO l VALUES (3, 3)", "DELETE FROM t")
+    commits = [line[0] for line in archive.history("--table", "t")]
+    assert archive.restored(ALL, node=1, before=commits[2]) == [([0, 1], [1])]
+    assert archive.restored(ALL, node=1, before=commits[60]) == [(list(range(60)), [1, 2, 3])]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("others", [(4,), (4, 5)])
+def test_two_copies_of_a_cluster_are_never_mixed(archive, tmp_path, others):
+    with nodes(tmp_path / "old", (1,), is_disk=True) as old:
+        archive.write(archiving(archive, old, 0), "INSERT INTO t VALUES (0)")
+        old.crash(0)
+        shutil.copytree(old.folder, tmp_path / "clone")
+        for name, keys in ("old", (1, 2, 3)), ("clone", others):
+            old.folder = tmp_path / name
+            old.start(0)
+            old.ready()
+            archive.write(archiving(archive, old, 0), *(f"INSERT INTO t VALUES ({key})" for key in keys))
+            old.crash(0)
+    with pytest.raises(exdbsql.InvalidParameterError, match="two copies of node 0") as raised:
+        archive.restored()
+    choices = re.findall(r"series ([\w.]+)", raised.value.detail)
+    assert [archive.restored("SELECT id FROM t", timeline=one) for one in choices] == [[0, 1, 2, 3], [0, *others]]
+
+
+@pytest.mark.slow
+def test_one_node_that_returns_to_an_old_disk_is_no_copy_of_the_cluster(archive, tmp_path):
+    with nodes(tmp_path / "old", (1, 0), is_disk=True) as old:
+        hub = archiving(archive, old, 0)
+        everywhere(archive, old, [hub, archiving(archive, old, 1)], "INSERT INTO t VALUES (0)")
+        old.crash(1)
+        shutil.copytree(old.folder / "1", tmp_path / "image")
+        for key in (1, 2):
+            old.open(1)
+            con = archiving(archive, old, 1)
+            eventually(lambda con=con: archive.status(con).last_backup)
+            archive.write(con, f"INSERT INTO l VALUES ({key})")
+            old.listen(1)
+            old.ready()
+            everywhere(archive, old, [hub, con], f"INSERT INTO t VALUES ({key})")
+            old.crash(1)
+            shutil.rmtree(old.folder / "1")
+            shutil.copytree(tmp_path / "image", old.folder / "1")
+    assert archive.restored(ALL, node=1) == [([0, 1, 2], [2])]
+
+
+def test_a_transaction_with_replicated_and_own_rows_stays_whole(archive, tmp_path, monkeypatch):
+    """A node-local commit overtakes it on its origin, where it therefore has a later time."""
+    with nodes(tmp_path / "old") as old:
+        cons, engine = [archiving(archive, old, node) for node in range(2)], old.databases[0].engine
+        with monkeypatch.context() as patch:
+            patch.setattr(engine, "clock_us", partial(int, engine.clock_us() + 60 * 10**6))
+            cons[0].execute("INSERT INTO l VALUES (1)")
+        both = "WITH own AS (INSERT INTO l VALUES (2)) INSERT INTO t VALUES (2)"
+        everywhere(archive, old, cons, both, "INSERT INTO l VALUES (3)", "DELETE FROM t")
+    written, deleted = archive.history("--table", "t")
+    assert archive.restored(ALL, to=written[1]) == archive.restored(ALL, before=deleted[0]) == [([2], [1, 2])]
+
+
+def test_a_sequence_continues_after_the_values_of_all_nodes(archive, tmp_path):
+    schema = "CREATE TABLE t (id serial PRIMARY KEY); CREATE LOCAL TABLE l (id serial PRIMARY KEY)"
+    with nodes(tmp_path / "old", schema=schema) as old:
+        cons = [archiving(archive, old, node) for node in range(2)]
+        for order in (cons, cons[::-1]) * 2:
+            everywhere(archive, old, order, *(f"INSERT INTO {one} SELECT FROM generate_series(1, 70)" for one in "tl"))
+    query = " UNION ALL ".join(f"SELECT nextval('{one}_id_seq') > max(id) FROM {one}" for one in "tl")
+    assert [archive.restored(query, node=node) for node in range(2)] == [[True, True]] * 2

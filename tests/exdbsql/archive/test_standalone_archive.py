@@ -76,6 +76,7 @@ def test_a_series_continues_over_restarts_and_openings_without_the_setting(archi
     [
         (["--to", "2001-01-01"], "the archive begins later"),
         (["--to", "2999-01-01 00:00 UTC"], "the archive ends earlier"),
+        (["--to", "2999-01-01"], "omit --to"),
         (["--to", "noon"], "expected a time"),
         (["--to", ""], "expected a time"),
         (["--before", "7"], "has no commit 7"),
@@ -195,6 +196,13 @@ def test_a_copied_and_a_restored_database_get_their_own_timelines(archive):
     with pytest.raises(exdbsql.InvalidParameterError, match="several timelines"):
         archive.restored()
     assert archive.restored(before=archive.history("--timeline", timelines[2])[-1][0]) == [2]
+
+
+def test_a_time_that_selects_a_timeline_says_so(archive, caplog):
+    with archive.connect("idle"), archive.connect() as con:
+        archive.write(con, CREATE, INSERT)
+        assert archive.restored(to=archive.history()[-1][1]) == [1]
+        assert f"only {archive.status(con).timeline} covers" in caplog.text
 
 
 def test_an_emptied_store_gets_a_new_backup(archive):

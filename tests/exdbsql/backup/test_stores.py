@@ -45,7 +45,7 @@ def test_a_folder_needs_no_extras_and_has_private_files(tmp_path, monkeypatch, h
     assert (tmp_path / "a/b").stat().st_mode & 0o777 == 0o600
     (leftover := tmp_path / "a/c.0.partial").touch()
     os.utime(leftover, (0, 0))
-    assert list(store.list()) == [("a/b", 1)]
+    assert list(store.list()) == ["a/b"]
     store.delete("a/b")
     assert list(tmp_path.iterdir()) == []
     with fails("0A000", "pyrage is not installed"):
