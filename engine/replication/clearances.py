@@ -111,12 +111,12 @@ class Clearances:
         asked_at: Mapping[int, int],
         own: Knowledge,
         *,
-        deletes_win: bool,
+        defers_all: bool,
         confined: Container[int] = (),
     ) -> Steps[None]:
         """Apply the rules to the answers of all other members. They concern only the dots that `asked_at` covers."""
         self._members = {node: self._members.get(node) or _Member() for node in answers}
-        self._defers_all, self._own = deletes_win, DotSet.up_to(asked_at)
+        self._defers_all, self._own = defers_all, DotSet.up_to(asked_at)
         for node, inventory in answers.items():
             if inventory is not None:
                 member, theirs = self._members[node], inventory.knowledge

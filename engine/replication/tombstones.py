@@ -54,7 +54,7 @@ def sweep(
         answers,
         asked_at,
         dots.knowledge,
-        deletes_win=store.definition.on_conflict == NEWEST_WINS or bool(store.definition.counters),
+        defers_all=store.definition.on_conflict == NEWEST_WINS or bool(store.definition.counters),
         confined=database.dictionary.access.admissions,
     )
     cleared = DotSet.up_to(dots.vector)

@@ -29,7 +29,8 @@ Message = tuple[int, int, bytes]
 """An LSN, a transaction ID and the data."""
 
 _FIRST_XID: Final = 3
-_CHECKED_BYTES: Final = 2**20
+CHECKED_BYTES: Final = 2**20
+"""The node's memory is checked each time that a result has grown by so much."""
 
 
 def unreadable(
@@ -100,7 +101,7 @@ class Decoder:
         for data in plugin.changes(header, emptied, ordered(commit, tables, self._session.engine.disk)):
             if data and plugin.joins_messages:
                 joined += data
-                if len(joined) % _CHECKED_BYTES < len(data) < len(joined):
+                if len(joined) % CHECKED_BYTES < len(data) < len(joined):
                     self._session.check_room(3 * len(joined))
             elif data:
                 if not has_begun and (begin := plugin.begin(header)):

@@ -11,6 +11,7 @@ from math import inf
 from time import monotonic
 from typing import Any, Final
 
+from exdbsql.cluster.features import LEVEL_4_ROWS
 from exdbsql.engine.history.records import LSN_SHIFT
 from exdbsql.engine.txn.system.slots import Slot, all_slots, find_slot
 from exdbsql.extensions.pg_lsn.types import Lsn
@@ -19,7 +20,7 @@ from exdbsql.schema.errors import ClusterError, DataError, NotSupportedError, Op
 from exdbsql.schema.model.access import denied
 from exdbsql.schema.threads.preemption import give_way
 from exdbsql.session.session import Session
-from exdbsql.streaming.decoding import PLUGINS, Decoder, unreadable
+from exdbsql.streaming.decoding import CHECKED_BYTES, PLUGINS, Decoder, unreadable
 from exdbsql.streaming.plugin import Options, invalid
 
 MAX_SLOTS: Final = 100
@@ -28,7 +29,7 @@ BUSY_S = 1.0
 COPY_S: Final = 5.0
 """How long it waits for history that its node has to copy from another."""
 
-_LEVEL: Final = 4
+_ROW_BYTES: Final = 256
 
 
 def lsn_of(position: int) -> Lsn:
@@ -177,7 +178,7 @@ class SessionSlots:
         if self._engine.is_site and not self.follows_node:
             hint = "Connect to a voter, or set replication_slot_scope to node."
             raise NotSupportedError("a site does not keep the cluster's history", hint=hint)
-        self._database.require_level(_LEVEL, "a replication slot")
+        self._database.require_level(LEVEL_4_ROWS, "a replication slot")
         self._database.catch_up()
         if len(all_slots(self._engine)) >= MAX_SLOTS:
             raise OperationalError("all replication slots are in use", sqlstate="53400", hint="Drop one.")
@@ -218,6 +219,7 @@ class SessionSlots:
         if len(options) % 2:
             raise invalid("array must have even number of elements")
         rows: list[tuple[Lsn, int, bytes | str]] = []
+        size = checked = 0
         with self.using(name) as slot:
             self.check_readable(slot)
             pairs = Options(zip(options[::2], options[1::2], strict=True))
@@ -229,7 +231,12 @@ class SessionSlots:
                 give_way()
                 self._locks.check_cancelled()
                 if message is not None:
-                    rows.append((Lsn(message[0]), message[1], message[2] if is_binary else message[2].decode()))
+                    lsn, xid, data = message
+                    rows.append((Lsn(lsn), xid, data if is_binary else data.decode()))
+                    if (size := size + len(data) + _ROW_BYTES) > checked + CHECKED_BYTES:
+                        # The rest of the statement copies the rows. If it failed, confirmed changes would be lost.
+                        self.session.check_room(size + 3 * len(data))
+                        checked = size
                 elif count and rows and len(rows) >= count and rows[-1][0] <= lsn_of(decoder.position):
                     break
             if confirms and decoder.last_commit > slot.confirmed:

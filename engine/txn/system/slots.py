@@ -47,7 +47,7 @@ class Slot(NamedTuple):
     def needs(self, segment: Segment) -> bool:
         """Whether the slot retains a segment."""
         is_followed = segment.run == self.run if self.run else str(segment.cluster) == self.cluster
-        return is_followed and self.number_of(segment.end) >= self.confirmed
+        return is_followed and self.number_of(segment.end) > self.confirmed
 
     def is_kept_by(self, database: EngineState) -> bool:
         """Whether a node retains the slot's history."""

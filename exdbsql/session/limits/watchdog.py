@@ -153,6 +153,7 @@ class Watchdog:
     def check_room(self, size: int) -> None:
         """Raise 53200 if the node cannot spare so many bytes for work outside a statement."""
         if size > SMALL_BYTES and self.budget is not None and self._is_scarce(resident_bytes() + size):
+            self.budget.release_soon()
             raise NodeOutOfMemory.error()
 
     def _is_scarce(self, resident: int, command: str = "") -> bool:

@@ -8,6 +8,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.history import writer
+from exdbsql.session.limits import memory_budget, watchdog
 from exdbsql.streaming import changes, slots
 from waiting import eventually
 
@@ -155,6 +156,29 @@ def test_a_forgotten_slot_is_invalidated(database, monkeypatch):
     monkeypatch.setattr(writer, "SEGMENT_BYTES", 1)
     run(con := database.connect(), f"{TABLE}; {CREATE}")
     overflow(con, [database.engine])
+
+
+@pytest.mark.parametrize(("version", "free_mb"), [(1, 35), (2, 5)])
+def test_a_result_that_exceeds_the_memory_leaves_its_changes_in_the_slot(database, monkeypatch, version, free_mb):
+    run(con := database.connect(), f"{CREATE}; CREATE TABLE wide (v text)")
+    run(con, "INSERT INTO wide SELECT repeat('x', 1 << 20) FROM generate_series(1, 10)")
+    with monkeypatch.context() as patch, pytest.raises(exdbsql.OperationalError, match="out of memory"):
+        patch.setattr(database.watch, "budget", memory_budget.MemoryBudget(database.engine, 1 << 40))
+        patch.setattr(database.watch, "_is_scarce", lambda resident: resident > free_mb << 20)
+        patch.setattr(watchdog, "resident_bytes", int)
+        run(con, f"SELECT {GET[:-1]}, 'format-version', '{version}')")
+    assert len(read(con)) == 10
+
+
+def test_a_current_slot_of_a_cluster_retains_no_node_local_commits(tmp_path, monkeypatch):
+    monkeypatch.setattr(writer, "SEGMENT_BYTES", 1)
+    with nodes(tmp_path, (1,)) as cluster:
+        run(con := cluster.connect(0), f"{CREATE}; INSERT INTO t VALUES (1); SELECT {GET}; INSERT INTO l VALUES (1)")
+        (history := cluster.databases[0].engine.history).flush()
+        history.trim()
+        assert len(history.segments()) == 1
+        run(con, "INSERT INTO t VALUES (2)")
+        assert keys(con) == [2]
 
 
 def test_a_slot_belongs_to_its_database(database):
