@@ -49,8 +49,7 @@ def test_the_folder_of_a_release_opens(postgresql, first):
 @pytest.mark.slow
 def test_a_seed_determines_the_program_and_other_rows_are_noticed(postgresql):
     with closing(Comparison(postgresql, servers.Target("node"))) as comparison:
-        first, again, other = (comparison.generate(seed, 60)[0] for seed in (1, 1, 2))
-        assert first == again != other
+        assert comparison.generate(2, 60) == comparison.generate(2, 60) != comparison.generate(3, 60)
         steps, failure = comparison.replay(["BEGIN", "CREATE TABLE t AS SELECT version()", "COMMIT", "DROP TABLE t"])
     assert (steps[-1], failure.kind) == ("COMMIT", "difference in TABLE: result for result")
 
