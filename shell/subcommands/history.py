@@ -72,6 +72,7 @@ def history(
         if lists_periods:
             click.echo(periods(list(chain(*lines))))
             return
+        is_found = False
         with suppress(BrokenPipeError):
             for line in lines:
                 if len(lines) > 1:
@@ -80,7 +81,10 @@ def history(
                 for commit in summaries(line, first, last, damage.append):
                     progress(max(min(commit.time_us, end) - start, 0), end - start)
                     if role in (None, commit.role) and any(map(matches, commit.changes)):
+                        is_found = True
                         print_beside_bar(text(commit))
+        if table is not None and not is_found:
+            warn("no commit matches; the rows of a partitioned table are listed under its partitions")
 
     run_with_progress("history", work, "")
     sys.stdout.flush()  # click ends quietly if the pipe is closed.

@@ -82,3 +82,4 @@ def test_the_tombstone_waits_for_an_amount_that_a_site_has_dropped():
             net.sweep()
         assert net.hosts[0].engine.tables["stock"].distributed.get(1) is None
         assert net.run(0, INSERT, CORRECTED) == [(1, 97)]
+        assert net.run(1, "SELECT losing_row FROM exdb_conflicts WHERE rule = 'amount'") == []

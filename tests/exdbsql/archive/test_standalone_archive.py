@@ -55,6 +55,7 @@ def test_every_moment_is_listed_and_restored(archive, name):
     assert archive.history("--min-rows", 100, "--table", "t") == listed[1:3]
     assert archive.history("--since", listed[2][1], "--until", listed[3][1]) == listed[2:4]
     assert archive.history("--role", "other") == archive.history("--table", "other") == []
+    assert "its partitions" in archive.run("history", "--table", "other").stderr
     assert archive.history("--action", "drop") == listed[-1:]
     assert "is intact" in archive.run("verify").stdout
 
@@ -215,7 +216,7 @@ def test_an_emptied_store_gets_a_new_backup(archive):
 
 def test_encryption(archive):
     key = pytest.importorskip("pyrage").x25519.Identity.generate()
-    (identity := archive.folder / "key").write_text(str(key))
+    (identity := archive.folder / "key").write_text(str(key), "utf-16")  # as PowerShell saves it
     with archive.connect(recipients=str(key.to_public())) as con:
         archive.write(con, CREATE, INSERT)
     assert all(b"age-encryption" in path.read_bytes()[:100] for path in archive.objects("*"))
