@@ -149,7 +149,8 @@ class Series:
                 with suppress(gzip.BadGzipFile, EOFError, zlib.error):
                     is_intact = self.head(start, end, _unpacked_into(file, packed)) == head
             if not is_intact:
-                raise OperationalError(f"{name} is damaged: its checksum does not match", sqlstate=DATA_CORRUPTED)
+                cause = ": its checksum does not match" if head.startswith(_MAGIC) else ", or from a later release"
+                raise OperationalError(f"{name} is damaged{cause}", sqlstate=DATA_CORRUPTED)
             yield file, end
 
 
