@@ -5,6 +5,7 @@ A node does that for its own slots, and the leader for those of the cluster.
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
 from contextlib import suppress
 from time import monotonic
@@ -18,6 +19,8 @@ from exdbsql.schema.threads.supervisor import Task
 
 if TYPE_CHECKING:
     from exdbsql.replication.replicator import Replication
+
+log = logging.getLogger("exdbsql.engine")
 
 OFFLINE_S: Final = 30.0
 """The leader drops the temporary slots of a node that has been offline for so long."""
@@ -86,6 +89,7 @@ class SlotKeeper:
                 if slot.is_temporary and (has_ended or now - self._offline_since.get(slot.node, now) > OFFLINE_S):
                     self.change("drop", slot)
                 elif not slot.is_lost and (self.status(slot) == "lost" or (leads and self._is_nowhere(slot))):
+                    log.warning('invalidating replication slot "%s", because its history is gone', slot.name)
                     self.change("lose", slot)
         return _POLL_S if slots else None
 

@@ -9,6 +9,7 @@ from time import monotonic, time_ns
 from typing import Final
 
 from exdbsql.engine.history.records import LSN_SHIFT
+from exdbsql.engine.txn.system.slots import find_slot
 from exdbsql.extensions.pg_lsn.types import Lsn
 from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.threads.preemption import give_way
@@ -76,6 +77,8 @@ class Sender:
             return []
         if monotonic() - self._saved_at >= SAVE_S:
             self._save()
+            if (stored := find_slot(self._slots.session.engine, self._slot.name)) and stored.is_lost:
+                self._slots.check_readable(stored)
         if self._messages is None:
             self._segments, self._messages = self._history.segments(), self._decoder.messages(inf)
         for step, message in enumerate(self._messages):

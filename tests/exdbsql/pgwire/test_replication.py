@@ -8,6 +8,7 @@ import psycopg
 import pytest
 
 from exdbsql.daemon.local_cluster import LocalCluster
+from exdbsql.replication.slot_keeper import SlotKeeper
 from exdbsql.streaming import slots
 from waiting import eventually
 
@@ -83,6 +84,14 @@ def test_only_the_end_of_a_commit_confirms_it(sql, wal):
     wal.close()
     eventually(lambda: is_free(sql))
     assert sql.execute("SELECT confirmed_flush_lsn = pg_current_wal_lsn() FROM pg_replication_slots").fetchone()[0]
+
+
+def test_an_invalidated_slot_ends_its_stream(sql, wal, monkeypatch, caplog):
+    sql.execute("SELECT pg_create_logical_replication_slot('other', 'pgoutput')")  # The history continues.
+    start(wal)
+    monkeypatch.setattr(SlotKeeper, "_gap", lambda _, slot: slot.confirmed if slot.name == "s" else None)
+    assert "has been invalidated" in ending(wal)
+    assert 'invalidating replication slot "s"' in caplog.text
 
 
 def test_an_exported_snapshot_ends_where_its_slot_begins(sql, wal):
