@@ -35,7 +35,9 @@ def resolve(database: EngineState, transaction: Transaction, catalog: PrivateCat
     base, made = catalog.base, catalog.dictionary
     written = {store.definition.id for store, _ in commits.changes_of(transaction)}
     changed = {old.id for old, new in changed_tables(base, made) if old is not None and new is not None}
-    tables = tuple(_table_change(catalog, one, one in written) for one in sorted(changed | catalog.altered.keys()))
+    tables = tuple(
+        _table_change(database, catalog, one, one in written) for one in sorted(changed | catalog.altered.keys())
+    )
     relied_on = [
         *(base.table_by_id(table.table_id) for table in tables if not table.is_kept or table.table_id in written),
         *map(base.table_by_id, _children_of_deferred_keys(transaction, catalog)),
@@ -119,12 +121,13 @@ def _at_snapshot(altered: AlteredTable, unchanged: dict[int, int]) -> CaughtUp:
     return CaughtUp(altered.snapshot, unchanged, computed)
 
 
-def _table_change(catalog: PrivateCatalog, table_id: int, is_written: bool) -> TableChange:
+def _table_change(database: EngineState, catalog: PrivateCatalog, table_id: int, is_written: bool) -> TableChange:
     origin, altered = catalog.shared[table_id], catalog.altered.get(table_id)
     if origin.dropped:
         raise constraints.missing_table_conflict(origin.name)
     if altered is None or not (altered.is_rewritten or (is_written and _checks_writes_differently(catalog, altered))):
         return TableChange(table_id, has_new_references=altered is not None and altered.has_new_references)
+    is_overwritten = altered.is_emptied and not (altered.is_truncated or altered.has_new_keys)
     return TableChange(
         table_id,
         None if altered.is_emptied else _mapping(altered),
@@ -132,6 +135,8 @@ def _table_change(catalog: PrivateCatalog, table_id: int, is_written: bool) -> T
         has_new_keys=altered.has_new_keys,
         is_validated=altered.is_validated or (is_written and altered.has_other_stored_keys),
         has_new_references=altered.has_new_references,
+        is_overwritten=is_overwritten
+        and (database.has_level_4() if database.in_cluster else database.history.is_recording),
     )
 
 

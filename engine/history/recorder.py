@@ -395,6 +395,7 @@ class History:
             if self._task.stopped.is_set():
                 return False
             limit = min(self.limit_bytes, self.writer.room())  # at most half of what would be free without it
+            self.writer.segment_bytes = max(limit // 8, _LEAST_BYTES)
             if loses := files.trim(partial(_is_needed, readers), limit):
                 log.warning("the history of commits exceeds its limit of %d MB, and loses its oldest part", limit >> 20)
             self._remember_settings()

@@ -52,12 +52,13 @@ class Writer:
         lock: held while the files change. Its holder never waits for the commit lock.
         queued, written: the numbers of items so far.
         failed_at: the time of the last call of `fail`.
+        segment_bytes: under a small limit, segments are smaller, so that trimming spares the newest commits.
     """
 
     def __init__(self, database: Owner, files: SegmentFiles) -> None:
         self.lock = new_lock()
         self.queued = self.written = self._queued_bytes = self._written_bytes = 0
-        self.failed_at = 0.0
+        self.failed_at, self.segment_bytes = 0.0, SEGMENT_BYTES
         self._database, self._files = database, files
         self._queue: deque[Item] = deque()
         self._failed_runs: set[str] = set()
@@ -138,7 +139,7 @@ class Writer:
             redo.sync()
         if last.frames is not None:
             files.append(self._within_room(chain.from_iterable(one.frames or () for one in batch)), last.mark)
-        if last.frames is None or files.own[-1].size - files.own[-1].body >= SEGMENT_BYTES:
+        if last.frames is None or files.own[-1].size - files.own[-1].body >= min(SEGMENT_BYTES, self.segment_bytes):
             files.begin(last.mark, self._database.node_id, last.definitions)
 
     def _within_room(self, frames: Iterable[bytes]) -> Iterator[bytes]:

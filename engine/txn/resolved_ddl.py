@@ -29,6 +29,7 @@ class TableChange:
         has_new_keys: the rows have other keys afterwards.
         is_validated: the origin has checked or computed each row, so the table must not have changed since.
         has_new_references: the origin has checked the rows of its snapshot against the table's foreign keys.
+        is_overwritten: it `is_emptied`, but the write set has each old key. Only the history uses this (level 4).
     """
 
     table_id: int
@@ -37,6 +38,7 @@ class TableChange:
     has_new_keys: bool = False
     is_validated: bool = False
     has_new_references: bool = False
+    is_overwritten: bool = False
 
     @property
     def is_kept(self) -> bool:
@@ -46,7 +48,8 @@ class TableChange:
     def to_wire(self) -> list[Any]:
         """Encode the change for the codec."""
         mapping = None if self.mapping is None else self.mapping.to_wire()
-        return [self.table_id, mapping, self.is_emptied, self.has_new_keys, self.is_validated, self.has_new_references]
+        flags = [self.is_emptied, self.has_new_keys, self.is_validated, self.has_new_references]
+        return [self.table_id, mapping, *flags, *filter(None, [self.is_overwritten])]
 
     @staticmethod
     def from_wire(packed: Any) -> "TableChange":

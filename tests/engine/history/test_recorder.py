@@ -148,6 +148,33 @@ def test_old_rows_have_the_layout_after_the_ddl(recorded):
     assert recorded.changes()[2:] == [((1, 7), (1, 8)), ((2, 7), None)]
 
 
+@pytest.mark.parametrize("recorded", ["memory", "disk"], indirect=True)
+def test_a_rewritten_table_is_not_truncated(recorded):
+    recorded.run("CREATE TABLE t (id int PRIMARY KEY, v int)", "INSERT INTO t VALUES (1, 0), (2, 0), (3, 0)")
+    recorded.run(
+        "DELETE FROM t WHERE id = 1",
+        "INSERT INTO t VALUES (4, 0)",
+        "ALTER TABLE t ADD r int DEFAULT floor(random())",
+        "DELETE FROM t WHERE id = 2",
+    )
+    assert not any(commit.emptied for commit, _ in recorded.reader().read())
+    old = [(key, 0, None) for key in (1, 2, 3)]
+    assert set(recorded.changes()[3:]) == {(old[0], None), (old[1], None), (old[2], (3, 0, 0)), (None, (4, 0, 0))}
+
+
+def test_a_small_limit_spares_a_reader_that_keeps_up(recorded):
+    recorded.history.limit_bytes = 300_000
+    recorded.run("CREATE TABLE t (v text)")
+    reader = recorded.reader()
+    for _ in range(14):
+        recorded.history.trim()
+        recorded.run("INSERT INTO t VALUES (repeat('x', 30000))")
+        recorded.history.flush()
+        recorded.history.trim()
+        assert list(reader.read())
+    assert sum(one.size for one in recorded.history.segments()) <= 300_000
+
+
 def test_recovery_keeps_times_and_roles(recorded):
     recorded.run("CREATE ROLE clerk", "CREATE TABLE t (id int)", "GRANT ALL ON t TO clerk", "CREATE SEQUENCE s")
     recorded.run("SELECT setval('s', 41)")
