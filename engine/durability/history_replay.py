@@ -38,6 +38,8 @@ class Player:
         database, replay = self._database, self._replay
         has_dots = commit.dots and TableKind.DISTRIBUTED in self.kinds
         dots, merges = unpack_tuples(commit.dots) if has_dots else ((), ())
+        # The history has every move of a sequence, but not the last value, which DDL needs to repeat a move exactly.
+        positions = (database.sequences.upcoming if commit.ddl else {}) | dict(commit.sequences)
         if commit.inner_parts:
             changes = [part[:3] for part in commit.parts() if database.tables_by_id[part.table_id].kind in self.kinds]
             replay.gather("rows", 0, changes, dots, merges)
@@ -52,7 +54,7 @@ class Player:
                 if part.dots:
                     with database.commit_lock:
                         assign_dots(database.tables_by_id[part.table_id], part.keys, part.dots)
-        for sequence_id, upcoming in commit.sequences:
+        for sequence_id, upcoming in positions.items():
             if database.dictionary.sequence_by_id(sequence_id) is not None:
                 database.sequences.set(sequence_id, upcoming)
 

@@ -242,3 +242,10 @@ def test_bad_settings_create_nothing(archive):
     assert not any(archive.folder.iterdir())
     with archive.connect(), pytest.raises(exdbsql.InterfaceError, match="other archive settings"):
         archive.connect(retention=timedelta(1))
+
+
+@pytest.mark.parametrize("reset", ["ALTER SEQUENCE s RESTART 50", "SELECT setval('s', 50, false)"])
+def test_a_new_increment_does_not_move_an_unused_sequence(archive, reset):
+    with archive.connect() as con:
+        archive.write(con, "CREATE SEQUENCE s", reset, CREATE, "ALTER SEQUENCE s INCREMENT 10")
+    assert archive.restored("SELECT nextval('s')") == [50]
