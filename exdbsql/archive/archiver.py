@@ -54,7 +54,7 @@ class Archiver:
         self._shipper: Shipper | None = None
         self._timeline = ""
         self._needed = "", 0
-        self._is_retained = self._is_closing = self._has_grown = False
+        self._is_retained = self._is_closing = self._has_grown = self._was_ready = False
         self._review_at = self._retry_at = self._progress_at = 0.0
         self._current_at, self._process = time(), os.getpid()
         self._uploader: Thread | None = None
@@ -137,7 +137,7 @@ class Archiver:
             return
         try:
             with suppress(Error):  # A database that cannot write still has earlier commits.
-                self._history.tick()
+                self._record_sequences()
             if not self._review_at:
                 self._review(shipper)
             self._ship(shipper, time())
@@ -153,6 +153,14 @@ class Archiver:
                 self._back_up(shipper)
         except GapError as gap:
             self._end_series(shipper, gap)
+
+    def _record_sequences(self) -> None:
+        """A node that is behind must wait, because the entries that it lacks would get the time of this commit."""
+        replication = self._replication
+        is_ready = replication is None or replication.is_detached or replication.node.status().ready
+        self._was_ready |= is_ready
+        if is_ready or (self._was_ready and self._is_closing):  # A closing node has left its cluster.
+            self._history.tick()
 
     def _review(self, shipper: Shipper) -> None:
         bases = [base for one in list_series(self._store) if str(one) == str(shipper.series) for base in one.bases]

@@ -234,3 +234,22 @@ def test_a_sequence_continues_after_the_values_of_all_nodes(archive, tmp_path):
             everywhere(archive, old, order, *(f"INSERT INTO {one} SELECT FROM generate_series(1, 70)" for one in "tl"))
     query = " UNION ALL ".join(f"SELECT nextval('{one}_id_seq') > max(id) FROM {one}" for one in "tl")
     assert [archive.restored(query, node=node) for node in range(2)] == [[True, True]] * 2
+
+
+def test_a_restarted_node_does_not_claim_the_time_that_it_has_missed(archive, tmp_path):
+    with nodes(tmp_path / "old", (1, 0), is_disk=True) as old:
+        archive.write(archiving(archive, old, 1), "CREATE SEQUENCE s", "INSERT INTO t VALUES (nextval('s'))")
+        old.crash(1)
+        old.connect(0).execute("INSERT INTO t VALUES (2)")
+        moment = datetime.now(UTC)
+        old.open(1)
+        con = archiving(archive, old, 1)
+        eventually(lambda: archive.status(con).last_backup)
+        old.listen(1)
+        old.ready()
+        archive.write(con, "DELETE FROM t", "SELECT setval('s', 70)", "ALTER SEQUENCE s INCREMENT 5")
+        assert archive.restored("SELECT nextval('s')") == [75]
+        con.execute("SELECT setval('s', 80)")
+        old.crash(1)
+    assert archive.restored("SELECT id FROM t", to=moment) == [1, 2]
+    assert archive.restored("SELECT nextval('s')") == [85]
