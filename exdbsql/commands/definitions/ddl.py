@@ -30,6 +30,7 @@ from exdbsql.schema.model.ddl_statements import (
     AccessChange,
     AlterDatabase,
     AlterPolicy,
+    AlterPublication,
     AlterTable,
     CreateDatabase,
     CreatePolicy,
@@ -39,6 +40,8 @@ from exdbsql.schema.model.ddl_statements import (
     NamespaceStatement,
     SetSchema,
 )
+from exdbsql.schema.model.published import published_as
+from exdbsql.schema.model.table import REPLICATED
 
 
 def execute_ddl(session: CommandSession, database: CommandDatabase, ddl: DdlText) -> None:
@@ -89,6 +92,17 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText, t
     check_code(session, statement, text)
     work = partial(_execute_alone, database, statement) if is_alone else partial(_execute_in_block, statement)
     session.perform(partial(_cancellably, session, work))
+    if isinstance(statement, AlterPublication) and session.engine.in_cluster:
+        _warn_of_node_local_tables(session, statement.name)
+
+
+def _warn_of_node_local_tables(session: CommandSession, name: str) -> None:
+    """A subscriber would copy their rows once, and never learn of changes."""
+    dictionary = session.dictionary
+    for table in dictionary.tables.values() if name in dictionary.publications else ():
+        if table.kind is not REPLICATED and published_as(dictionary, dictionary.publications[name], table):
+            subject = f'{table.kind.value} table "{bare_name(table.name)}"'
+            session.notice(f"WARNING: changes of {subject} reach only slots with replication_slot_scope = node")
 
 
 def _for_feature_level(session: CommandSession, statement: DdlStatement) -> DdlStatement:

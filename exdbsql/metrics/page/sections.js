@@ -74,7 +74,8 @@ function archiveCards({ archive }) {
   return [card("Archive lag", `${number(Math.round(lag_s))} s`, gap, is_failing ? "bad" : "")];
 }
 
-function backupCard({ backup, taken_at }) {
+function backupCard({ backup, archive, taken_at }) {
+  if (!backup && archive?.last_backup) return card("Last backup", ago(taken_at - archive.last_backup), "In the archive");
   if (!backup) return card("Last backup", UNKNOWN, "No schedule on this node");
   const age = backup.last_success && ago(taken_at - backup.last_success);
   const counts = `${number(backup.successes)} written, ${number(backup.failures)} failed`;

@@ -205,6 +205,12 @@ def cluster(tmp_path):
 
 
 @pytest.mark.slow
+def test_a_publication_warns_of_tables_that_the_clusters_slots_lack(cluster):
+    run(con := cluster.connect(0), "CREATE PUBLICATION few FOR TABLE t; CREATE PUBLICATION every FOR ALL TABLES")
+    assert sorted(notice.split('"')[1] for notice in con.take_notices()) == ["d"]
+
+
+@pytest.mark.slow
 def test_a_slot_continues_on_other_nodes(cluster):
     run(cluster.connect(0), f"{CREATE}; INSERT INTO t VALUES (0); INSERT INTO d VALUES (9)")
     for node in range(3):
