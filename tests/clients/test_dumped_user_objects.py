@@ -63,13 +63,10 @@ def test_other_nodes_and_restored_databases_agree(name, run, ports, theirs):
     with psycopg.connect(source, autocommit=True) as connection:
         for statement, expected in map(json.loads, (TRANSCRIPTS / f"{name}.jsonl").read_text().splitlines()):
             assert outcome(connection, statement) == expected, statement
-    run(
-        "psql",
-        "-v",
-        "ON_ERROR_STOP=1",
-        source,
-        stdin="\\d+ (public|app|lib).*\n\\do+\n\\dO+\n\\dD+\n\\dT+\n\\dX\n\\dRp+\n\\df\n",
-    )
+    describe = "\\d+ (public|app|lib).*\n\\do+\n\\dO+\n\\dD+\n\\dT+\n\\dX\n\\df\n"
+    if name == "publications":  # psql fails if there is none.
+        describe += "\\dRp+\n"
+    run("psql", "-v", "ON_ERROR_STOP=1", source, stdin=describe)
     expected, script = contents(source), run("pg_dump", "--no-owner", source)
     assert contents(f"{source} port={ports[2]}") == expected
     assert contents(database(theirs, name, script)) == expected
