@@ -229,7 +229,11 @@ class History:
         try:
             if self.is_recording:
                 self._replace_ended_run()
-                self._ddl = ddl()
+                try:
+                    self._ddl = ddl()
+                except Exception as problem:  # noqa: BLE001 - the commit must take effect without its history
+                    self._ddl = Ddl(list, {})
+                    self.writer.fail(self.place.run, problem)
                 if role is not None:
                     self.announce_local(role)
             yield
@@ -301,7 +305,7 @@ class History:
                 head = [[*mark.position], is_entry, mark.time_us, role, self._moved_sequences(is_entry), versions]
                 self._replayed_head = head if self._is_recovering and is_entry and dots else []
                 writer.put(self._item(mark, head, changes, incoming))
-        except Exception as problem:  # noqa: BLE001 - rule 1
+        except Exception as problem:  # noqa: BLE001 - the commit must take effect without its history
             writer.fail(mark.run, problem)
         self.place, self.announced = mark, None
         self._has_unused_stamp &= is_entry
@@ -390,13 +394,12 @@ class History:
 
     def trim(self) -> bool:
         """Delete old segments, and return whether one was still needed. This needs no lock."""
-        files, readers = self.files, self._readers.copy()
         with self.writer.lock, suppress(OSError):
             if self._task.stopped.is_set():
                 return False
             limit = min(self.limit_bytes, self.writer.room())  # at most half of what would be free without it
             self.writer.segment_bytes = max(limit // 8, _LEAST_BYTES)
-            if loses := files.trim(partial(_is_needed, readers), limit):
+            if loses := self.files.trim(partial(_is_needed, self._readers.copy()), limit):
                 log.warning("the history of commits exceeds its limit of %d MB, and loses its oldest part", limit >> 20)
             self._remember_settings()
             return loses

@@ -93,7 +93,7 @@ class ReplicationHandler(MessageHandler):
         try:
             while not self._has_input():
                 self._send_batch(self._sender)
-        except Exception as problem:  # noqa: BLE001 - as for any message
+        except Exception as problem:  # noqa: BLE001 - `_fail` reports every error to the client
             self._fail(problem, frontend.QUERY)
         return output.take()
 

@@ -276,6 +276,14 @@ def test_a_raised_limit_applies_from_the_next_start(recorded, monkeypatch):
     assert recorded.changes() == [(None, (1,))]
 
 
+def test_ddl_that_cannot_be_recorded_takes_effect(recorded, monkeypatch):
+    monkeypatch.setattr("exdbsql.engine.ddl.ddl_commits.recorded_ddl", fail_with(MemoryError()))
+    recorded.run("CREATE TABLE t AS SELECT 1 AS id")
+    assert recorded.engine.table("t").count() == 1
+    with pytest.raises(HistoryGapError):
+        recorded.changes()
+
+
 def test_the_files_go_with_the_last_reader(recorded):
     with recorded.engine.commit_lock:
         recorded.history.release(ARCHIVE)

@@ -25,7 +25,7 @@ def undo(run, back_up, recover):
     return run(1, SHIP, FETCH, SHIP, ROWS) + run(0, ROWS)
 
 
-def test_a_trusted_site(chain):  # noqa: F811
+def test_a_trusted_site(chain):  # noqa: F811 - the imported fixture
     chain.everywhere(*TABLES)
     assert undo(chain.run, lambda: chain.back_up(0), lambda: (chain.restore(0), chain.join())) == [10] * 4
 
