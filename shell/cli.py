@@ -10,7 +10,6 @@ import shlex
 import sys
 from functools import partial
 from importlib.metadata import version
-from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +24,7 @@ from exdbsql.shell.subcommands.history import history
 from exdbsql.shell.subcommands.importing import import_
 from exdbsql.shell.subcommands.init import init
 from exdbsql.shell.subcommands.paths import LocalPath
+from exdbsql.shell.subcommands.server_options import ConnectingCommand
 from exdbsql.shell.subcommands.status import status
 
 
@@ -36,20 +36,6 @@ def main() -> None:
         # The C locale names no encoding beyond ASCII, so UTF-8 is used, as for files.
         if isinstance(stream, io.TextIOWrapper) and codecs.lookup(stream.encoding).name == "ascii":
             stream.reconfigure(encoding="utf-8", errors=stream.errors)
-
-
-class _ShellCommand(click.Command):
-    """Records the order of ``-c`` and ``-f``, which click loses when it groups values by option.
-
-    ``-h`` without a host means ``--help``.
-    """
-
-    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        if any(word == "-h" and following.startswith("-") for word, following in pairwise([*args, "-"])):
-            args = ["--help"]
-        _, _, given = self.make_parser(ctx).parse_args(list(args))
-        ctx.meta["order"] = tuple(option.name for option in given if option.name in ("commands", "files"))
-        return super().parse_args(ctx, args)
 
 
 @main.command()
@@ -169,12 +155,8 @@ def _serve_node(config: Path, *, until_eof: bool = False) -> None:
     or_exit(lambda: run_node(load_config(config), until_eof=until_eof))
 
 
-@main.command(cls=_ShellCommand)
+@main.command(cls=ConnectingCommand)
 @click.argument("target", required=False)
-@click.option("-h", "--host", metavar="HOST", help="The server's host. TARGET then names a database, as in psql.")
-@click.option("-p", "--port", metavar="N", help="The server's port.  [default: 5500]")
-@click.option("-U", "--username", metavar="ROLE", help="The role to log in as.")
-@click.option("-d", "--dbname", metavar="NAME", help="The database on the server.")
 @click.option(
     "-c", "--command", "commands", multiple=True, metavar="SQL", help="Run SQL or a \\command and exit; repeatable."
 )
@@ -200,10 +182,6 @@ def _serve_node(config: Path, *, until_eof: bool = False) -> None:
 @click.option("--readonly", is_flag=True, help="Refuse every statement that may write.")
 def shell(
     target: str | None,
-    host: str | None,
-    port: str | None,
-    username: str | None,
-    dbname: str | None,
     commands: tuple[str, ...],
     files: tuple[str, ...],
     on_error: str,
@@ -222,10 +200,7 @@ def shell(
     """
     from exdbsql.schema.files.local_paths import refuse_url
     from exdbsql.shell.app import ShellOptions, run_shell
-    from exdbsql.shell.connection.targets import server_url
 
-    if (host, port, username, dbname) != (None, None, None, None):
-        target = or_exit(lambda: server_url(target, host, port, username, dbname), code=2)
     for file in files:
         or_exit(partial(refuse_url, "--file", file), code=3)
     for variable in variables:
@@ -240,7 +215,7 @@ def shell(
         tuples_only=tuples_only,
         variables=variables,
         read_only=readonly,
-        order=click.get_current_context().meta["order"],
+        order=tuple(name for name in click.get_current_context().meta["order"] if name in ("commands", "files")),
     )
     sys.exit(run_shell(options))
 

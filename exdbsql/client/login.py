@@ -7,6 +7,7 @@ from typing import Any, Final
 from exdbsql.auth.scram import ClientExchange
 from exdbsql.auth.tls import TlsStream, client_context, reason_of
 from exdbsql.client.options import ClientOptions
+from exdbsql.client.password_file import stored_password
 from exdbsql.common.address import LIBPQ_SCHEMES, Address, SharedName, Target
 from exdbsql.protocol import login_messages, messages
 from exdbsql.protocol.wire_socket import WireSocket
@@ -55,11 +56,13 @@ def log_in(wire: WireSocket, address: Address | SharedName, target: Target, opti
         if target.scheme in LIBPQ_SCHEMES:
             # PGPASSWORD may belong to another server, so it is read only when this one asks for a password.
             password = password or os.environ.get("PGPASSWORD")
+        if not password and isinstance(address, Address):
+            password = stored_password(options.passfile, address, target.database, target.user)
         if not password:
             raise PasswordRequiredError(
                 f"the node at {address} requires a password",
                 sqlstate=states.INVALID_PASSWORD,
-                hint=f"Connect to exdb://user:password@{address}/, or set {PASSWORD_VARIABLE}.",
+                hint=f"Connect to exdb://user:password@{address}/, set {PASSWORD_VARIABLE}, or use ~/.pgpass.",
             )
         scram = ClientExchange(password)
         challenge = login_messages.check_sasl(_ask(wire, login_messages.sasl(scram.first())))

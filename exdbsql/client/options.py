@@ -5,7 +5,7 @@
 - `heartbeat` (5): the period of silence after which the client sends a ping. With 0 it waits indefinitely.
 - `heartbeat_timeout` (30): the period of silence after which the connection is lost (08006, 08007).
 - `sslmode` and `sslrootcert`: as in libpq. The default mode is verify-full with `sslrootcert`, and prefer without it.
-- `application_name` and `options`: as in libpq.
+- `application_name`, `options` and `passfile`: as in libpq.
 
 Other libpq parameters are accepted only if they ask for nothing that the client lacks.
 
@@ -47,6 +47,7 @@ class ClientOptions:
     sslrootcert: str | None = None
     application_name: str = ""
     options: str = ""
+    passfile: str = ""
 
     @property
     def settings(self) -> dict[str, str]:

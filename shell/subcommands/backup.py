@@ -11,6 +11,7 @@ import click
 
 from exdbsql.shell.subcommands.exits import or_exit
 from exdbsql.shell.subcommands.paths import BackupPlace, LocalPath
+from exdbsql.shell.subcommands.server_options import ConnectingCommand
 
 if TYPE_CHECKING:
     from exdbsql.backup.information import BackupInfo, Place, Progress
@@ -22,7 +23,7 @@ identity_option = click.option("--identity", metavar="FILE", type=LocalPath(), h
 timeline_option = click.option("--timeline", metavar="ID", help="Choose among the databases of an archive.")
 
 
-@click.command()
+@click.command(cls=ConnectingCommand)
 @click.argument("target")
 @click.argument("file", type=BackupPlace("stdout", dir_okay=False))
 @click.option("--all-nodes", is_flag=True, help="Include the LOCAL and DISTRIBUTED rows of every member.")

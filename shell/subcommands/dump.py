@@ -10,12 +10,13 @@ import click
 from exdbsql.shell.subcommands.backup import locate, run_with_progress, warn
 from exdbsql.shell.subcommands.exits import or_exit
 from exdbsql.shell.subcommands.paths import LocalPath
+from exdbsql.shell.subcommands.server_options import ConnectingCommand
 
 if TYPE_CHECKING:
     from exdbsql.backup.information import Progress
 
 
-@click.command()
+@click.command(cls=ConnectingCommand)
 @click.argument("target")
 @click.option("-f", "--file", type=LocalPath(dir_okay=False), help="Write to this file.")
 def dump(target: str, file: Path | None) -> None:

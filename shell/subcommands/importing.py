@@ -12,6 +12,7 @@ import click
 from exdbsql.shell.render.escaping import visible
 from exdbsql.shell.subcommands.backup import locate
 from exdbsql.shell.subcommands.exits import or_exit
+from exdbsql.shell.subcommands.server_options import ConnectingCommand
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -45,7 +46,7 @@ def _parse_encoding(_context: click.Context, _option: click.Parameter, value: st
     return encoding
 
 
-@click.command("import")
+@click.command("import", cls=ConnectingCommand)
 @click.argument("source")
 @click.argument("target", required=False)
 @click.option("--dry-run", is_flag=True, help="Print the DDL, and leave TARGET alone.")

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from exdbsql.shell.subcommands.exits import or_exit
+from exdbsql.shell.subcommands.server_options import ConnectingCommand
 
 if TYPE_CHECKING:
     from exdbsql.shell.connection.link import Link
@@ -22,7 +23,7 @@ class _Unavailable(Exception):
     """The target gave no status. The arguments are the reason and the exit code."""
 
 
-@click.command()
+@click.command(cls=ConnectingCommand)
 @click.argument("target")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON; with --watch, one object per line.")
 @click.option("--watch", is_flag=True, help="Repeat until Ctrl-C, and reconnect when necessary.")

@@ -168,3 +168,26 @@ def test_beyond_loopback_every_login_needs_a_password(tmp_path):
         pytest.skip("no network namespace can be created")
     script = os.path.join(os.path.dirname(__file__), "exposed_server.py")
     assert subprocess.call([*isolated, sys.executable, script], cwd=tmp_path, timeout=120) == 0
+
+
+def test_every_command_takes_a_port_and_the_password_file(tmp_path, monkeypatch):
+    variables = {"EXDBSQL_SQL_AUTH": "password", "EXDBSQL_SQL_ADMIN_PASSWORD": "ses:ame"}
+    rows_file, passwords = tmp_path / "t.csv", tmp_path / "passwords"
+    rows_file.write_text("n\n1\n")
+    passwords.touch(0o600)
+    monkeypatch.setenv("PGPASSFILE", str(passwords))
+    with server(tmp_path / "shop", env=os.environ | variables) as (_, url):
+        port = url.rpartition(":")[2].partition("/")[0]
+        assert "requires a password" in CliRunner().invoke(main, ["dump", "-p", port]).output
+        passwords.write_text(f"localhost:{port}:exdb:exdb:ses\\:ame")
+        for target in (["-p", port], [f"127.0.0.1:{port}"], ["-h", "127.0.0.1", f"-p{port}", "-U", "exdb", "exdb"]):
+            for command in (
+                ["import", "--replace", str(rows_file), *target],
+                ["shell", *target, "-c", "TABLE t"],
+                ["status", *target],
+                ["dump", *target],
+                ["backup", *target, str(tmp_path / "backup")],
+            ):
+                result = CliRunner().invoke(main, command)
+                assert result.exit_code == 0, result.output
+                assert CliRunner().invoke(main, [command[0], "-h"]).output.startswith("Usage:")
