@@ -31,7 +31,7 @@ from exdbsql.schema.model.domains import expanded, expanded_column
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Check, Column, Table
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.values import date_style
+from exdbsql.schema.values import date_style, input_clock
 from exdbsql.schema.values.date_style import ISO_LITERALS, ISO_ONLY, DateStyle
 from exdbsql.schema.versioning.overrides import overridable
 
@@ -90,6 +90,8 @@ def validating(statement: DdlStatement, made: Dictionary, new: Table, change: Ro
 def _in_style(statement: DdlStatement, new: Table, change: RowChange) -> RowChange:
     """The function with the settings of the statement, whenever it is called."""
     style = conversion_style() if isinstance(statement, AlterTable) else ISO_ONLY
+    if type_changes(statement):
+        change = partial(input_clock.at_time, input_clock.current.get()(), change)
     return _reporting(new, partial(style.run, change))
 
 

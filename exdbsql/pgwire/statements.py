@@ -23,6 +23,7 @@ from exdbsql.commands.syntax.prepared_syntax import Execute, Prepare
 from exdbsql.commands.syntax.select_into import read_select_into
 from exdbsql.common.binary_values import binary_codec, decode_text
 from exdbsql.common.result import Shape
+from exdbsql.engine.query.functions.relative_dates import has_dates
 from exdbsql.pgwire.backend import ResultTypeChanged
 from exdbsql.pgwire.frontend import binary_flags, bind_layout
 from exdbsql.schema import sqlstate as states
@@ -37,6 +38,7 @@ from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import CHAR, REAL, TEXT, SqlType, array_of
 from exdbsql.schema.types.type_names import stored_type_sql
+from exdbsql.schema.values.input_clock import is_relative
 from exdbsql.schema.values.object_names import with_names
 from exdbsql.session.session import Session
 
@@ -300,6 +302,8 @@ def _decoder(kind: SqlType, is_binary: bool, encoding: str) -> Decoder:
         return lambda data: (
             int(data) if len(data) <= safe and data.removeprefix(b"-").isdigit() else parse(decode_text(data, encoding))
         )
+    if not is_binary and has_dates(kind):  # Execute reads 'now', in its transaction.
+        return lambda data: text if is_relative(text := decode_text(data, encoding)) else parse(text)
     if not is_binary:
         return lambda data: parse(decode_text(data, encoding))
     decode = binary_codec(kind, encoding).decode

@@ -110,7 +110,7 @@ class StatementTimer:
         if usage.credit <= 0 and seconds < FAST_S and usage.timed >= TIMED_FIRST:
             usage.set_credit(CREDIT, seconds)
         block = self._block
-        if block.transaction is not None and not block.started:
+        if block.transaction is not None and not 0 < block.started <= started:
             block.started = started
         if now - started >= self._slow_s:
             self._add_slow(sql, now - started)
@@ -204,7 +204,7 @@ class SessionStartTimes:
     def __init__(self, block: TransactionBlock, timer: StatementTimer) -> None:
         self._block, self._timer = block, timer
         self._offset_s = time() - perf_counter()
-        self._statement = 0.0, datetime.now(UTC)
+        self._statement = self._transaction = 0.0, datetime.now(UTC)
 
     def statement(self) -> datetime:
         """The start of the client's statement. An untimed statement is short, and starts now."""
@@ -215,10 +215,13 @@ class SessionStartTimes:
 
     def transaction(self) -> datetime:
         """The start of the first statement of the transaction."""
-        block, statement = self._block, self.statement()
-        return (
-            statement if block.autocommitting or not block.started else min(statement, self._timestamp(block.started))
-        )
+        block = self._block
+        self.statement()
+        if block.autocommitting or not 0 < block.started < self._statement[0]:
+            self._transaction = self._statement
+        elif block.started != self._transaction[0]:
+            self._transaction = block.started, min(self._statement[1], self._timestamp(block.started))
+        return self._transaction[1]
 
     def _timestamp(self, moment: float) -> datetime:
         # The thread may pause between the readings. The offset changes only as far as they prove it wrong.

@@ -23,6 +23,8 @@ from exdbsql.schema.syntax.tree import find_all, walk
 from exdbsql.schema.threads.decimal_context import negated
 from exdbsql.schema.types.number_types import read_numeric
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values.input_clock import at_time
+from exdbsql.schema.values.session_zone import EPOCH
 from exdbsql.schema.versioning.overrides import bind_stored
 
 _AGGREGATES: Final = frozenset(
@@ -59,7 +61,7 @@ def default_expression(text: str, column_type: SqlType | None) -> str | None:
         return None
     is_literal, value = literal_value(root)
     if is_literal and column_type is not None and not (isinstance(value, bool) or column_type.names_objects):
-        column_type.coerce(value)
+        at_time(EPOCH, column_type.coerce, value)  # The session reads 'now' later.
     return canonical_text(text, "")
 
 

@@ -5,9 +5,11 @@ bare number depends on its length, on the parts that are already set, and on the
 """
 
 import re
-from datetime import UTC, datetime, timedelta, tzinfo
+from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from typing import Final
 
+from exdbsql.schema.values import input_clock
+from exdbsql.schema.values.session_zone import in_session_zone
 from exdbsql.schema.values.time_zones import find_zone, localized, named_zone, offset_zone
 
 MONTHS: Final = (
@@ -20,7 +22,8 @@ JULIAN_DAY_OF_ORDINAL_ZERO: Final = 1721425
 _MONTH_NUMBERS: Final = {name.lower()[:n]: i for i, name in enumerate(MONTHS, 1) for n in (3, None)} | {"sept": 9}
 _WEEKDAY_WORDS: Final = {name.lower()[:n] for name in WEEKDAYS for n in (3, None)} | {"tues", "weds", "thur", "thurs"}
 _JULIAN_WORDS: Final = ("j", "jd", "julian")
-_KEYWORDS: Final = "|".join([*_MONTH_NUMBERS, *_WEEKDAY_WORDS, *_JULIAN_WORDS, "t", "am", "pm", "ad", "bc", "at", "on"])
+_DAYS_AHEAD: Final = {"today": 0, "tomorrow": 1, "yesterday": -1}
+_KEYWORDS: Final = "|".join([*_MONTH_NUMBERS, *_WEEKDAY_WORDS, *_JULIAN_WORDS, *_DAYS_AHEAD, "t|am|pm|ad|bc|at|on"])
 _FIELD: Final = re.compile(
     rf"""
       (?P<clock> \d+:[\d:.]* )
@@ -84,14 +87,14 @@ class _Parts:
         self.zone: tzinfo | None = None
         self.short_year = False
         self.named_month = False
-        self.prefix = ""
+        self.prefix = self.text = ""
 
     @property
     def date_parts(self) -> str:
         return "".join(part for part in "YMD" if part in self.known)
 
     def read(self, text: str) -> None:
-        text = text.strip()
+        self.text, text = text, text.strip()
         if len(text) > _LONGEST_TEXT:
             raise BadSpelling
         for field in _FIELD.finditer(text.lower()):
@@ -241,8 +244,19 @@ class _Parts:
         elif word == "epoch" and not self.time_only:
             self._set(Y=1970, M=1, D=1, hour=0)
             self._set_zone(UTC)
+        elif word == "now" or (word in _DAYS_AHEAD and not self.time_only):
+            self._relative(word)
         elif word == "allballs":
             self._set(hour=0)
             self._set_zone(UTC)
         elif word not in ("at", "on"):
             self._set_zone(find_zone(word))
+
+    def _relative(self, word: str) -> None:
+        if not input_clock.is_relative(self.text) or (now := input_clock.current.get()()) is None:
+            raise BadSpelling
+        now = in_session_zone(now)
+        self._set(Y=now.year, M=now.month, D=now.day, later_days=_DAYS_AHEAD.get(word, 0))
+        if word == "now":
+            self._set(hour=now.hour, minute=now.minute, second=now.second, micro=now.microsecond)
+            self._set_zone(timezone(now.utcoffset() or timedelta()))

@@ -42,7 +42,7 @@ REFUSED = {
         ("22008", "SELECT time '24:00'"),
         ("22008", "SELECT timetz '24:00+00'::time"),
         ("22008", "SELECT age(timestamp 'infinity')"),
-        ("22007", "UPDATE t SET a = 'today'; SELECT a::date FROM t"),
+        ("22007", "UPDATE t SET a = 'today'; ALTER TABLE t ADD CHECK (a::date > '2000-01-01')"),
         ("22023", "SET TIME ZONE 'CET-1CEST,M3.5.0,M10.5.0/3'"),
         ("0A000", "SELECT count(*) OVER (ORDER BY current_time RANGE interval '1h' PRECEDING)"),
         ("0A000", """ALTER TABLE t ADD CHECK (a COLLATE "de-x-icu" > 'a')"""),
@@ -75,7 +75,6 @@ REFUSED = {
         ("0A000", "CREATE DISTRIBUTED TABLE u (r int4range, EXCLUDE USING gist (r WITH &&))"),
         ("0A000", "CREATE TYPE r AS RANGE (subtype = jsonb)"),
         ("22008", "SELECT daterange '[2025-01-01,9999-12-31]'"),
-        ("22007", "SELECT daterange '[today,)'"),
     ],
     "vectors": [("42883", "CREATE EXTENSION vector; SELECT array_to_vector(ARRAY[1], 1, true)")],
     "routines": [

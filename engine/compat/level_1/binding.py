@@ -250,7 +250,7 @@ def _first_overload(_: AnyFunction, tied: list[Resolved]) -> Resolved:
 @LEVEL_1.replaces(relative_dates.relative_date)
 def _relative_date(current: AnyFunction, expr: Expr, target: SqlType) -> Any:
     found = current(expr, target)
-    if isinstance(found, Call) and len(found.args) > 1:
+    if found is not None and not found.args[1].value.isalpha():
         LEVEL_1.refuse("a relative date with a time of day")
     return found
 

@@ -11,6 +11,7 @@ from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.system.object_identifiers import with_definition_names
 from exdbsql.engine.query.functions.catalog_functions import preset_option
 from exdbsql.engine.query.functions.conversions import convert
+from exdbsql.engine.query.functions.relative_dates import without_clock
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr, null
 from exdbsql.engine.query.ir.plan import output_columns, rewrite, walk
 from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
@@ -142,7 +143,7 @@ def bound_generated(dictionary: Dictionary, table: Table, position: int, rel: in
     column = table.columns[position]
     assert column.generated is not None
     context, node, value = stored_expression(column.generated, dictionary, table, rel, "GENERATED")
-    return evaluated_in_utc(in_utc(operators.assigned, context, node, value, column.type, column.name))
+    return evaluated_in_utc(without_clock(in_utc(operators.assigned, context, node, value, column.type, column.name)))
 
 
 def generated_columns(table: Table, dictionary: Dictionary, rel: int) -> tuple[tuple[int, Expr], ...]:
@@ -155,7 +156,7 @@ def bound_check(dictionary: Dictionary, table: Table, text: str, rel: int = ROW_
     """The condition of a CHECK over a row of `table`."""
     context, node, value = stored_expression(text, dictionary, table, rel, "CHECK")
     if not any(isinstance(part, Clock) for part in walk(value)):  # every node may evaluate it again
-        value = evaluated_in_utc(value)
+        value = evaluated_in_utc(without_clock(value))
     return operators.boolean(context, node, value, "CHECK")
 
 

@@ -12,6 +12,7 @@ from datetime import UTC
 from typing import Final
 
 from exdbsql.engine.query.bound.definition import BoundDefinition
+from exdbsql.engine.query.functions.relative_dates import stays_relative
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.engine.query.semantics.name_log import Author
 from exdbsql.schema import sqlstate
@@ -24,13 +25,16 @@ from exdbsql.schema.model.references import Edits
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.stored_texts import StoredText
+from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.spans import Span
+from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import TEXT, TIME, TIMESTAMPTZ, SqlType, array_of
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.array_text import parse_array
-from exdbsql.schema.versioning.overrides import overridable
+from exdbsql.schema.values.input_clock import is_relative
+from exdbsql.schema.versioning.overrides import in_startup_schema, overridable
 
 _ELEMENT: Final = re.compile(r'[^\[\](){},"\\]+')
 
@@ -67,8 +71,17 @@ def date_edits(bound: BoundDefinition) -> Edits:
     return {
         span: quote_text(spelling)
         for node, kind, span in _typed_strings(bound)
-        if _may_be_date(node.value, style) and (spelling := _iso_spelling(node.value, kind, style))
+        if _may_be_date(node.value, style) and not _follows_clock(bound.stored, node.value)
+        if (spelling := _iso_spelling(node.value, kind, style))
     }
+
+
+def _follows_clock(new: StoredText, text: str) -> bool:
+    """Whether a constant such as ``'now'`` stays as written. Each node reads a startup schema at another time."""
+    if in_startup_schema():
+        return is_relative(text) is not None
+    is_whole_default = isinstance(new.owner, Table | Domain) and new.text.strip("()") == quote_text(text)
+    return stays_relative(text) is not None and not is_whole_default and new.place not in ("index", "generated")
 
 
 def with_iso_dates(new: StoredText, dictionary: Dictionary) -> str:
@@ -94,7 +107,7 @@ def _iso_spelling(text: str, kind: SqlType, style: date_style.DateStyle) -> str 
     found: dict[str, str] = {}
     with suppress(Error):  # The names of objects need a session.
         value, texts = replace(style, spellings=found).run(kind.parse, text), array_of(TEXT)
-        if found and (kind.element or kind).is_composite:
+        if found and ((kind.element or kind).is_composite or is_relative(text)):
             return date_style.DEFAULT.run(kind.format, value)
         if found and kind.is_array:
             return texts.format(map_array(texts.parse(text), lambda one: found.get(one, one)))
@@ -108,6 +121,8 @@ def may_have_styled_dates(text: str) -> bool:
 
 def _may_be_date(value: str, style: date_style.DateStyle) -> bool:
     """Whether a string has a date or time in some order, but not in ISO 8601, or depends on the time zone."""
+    if is_relative(value):
+        return True
     if value.lstrip().startswith(("{", "[", "(")):
         return any(_may_be_date(one, style) for one in _ELEMENT.findall(value))
     spellings: dict[str, str] = {}

@@ -25,6 +25,7 @@ from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.sql_types import BIGINT, TEXT, TIMESTAMP, TIMESTAMPTZ, VARCHAR, SqlType
 from exdbsql.schema.types.type_names import stored_type_sql
 from exdbsql.schema.values import date_style
+from exdbsql.schema.values.input_clock import at_time
 
 
 def retyped_text(stored: StoredText, table: str, before: Dictionary, after: Dictionary) -> str:
@@ -55,7 +56,8 @@ def _with_zoned_bounds(check: StoredText, old: Table, before: Dictionary, after:
         if (former.log.constants.get(start, kind).unconstrained, kind.unconstrained) in changes:
             token = bound.token(start)
             with suppress(DataError):  # such as 'now'
-                moment = TIMESTAMPTZ.parse(date_style.DEFAULT.run(TIMESTAMP.format, TIMESTAMP.parse(token.value)))
+                local = at_time(None, TIMESTAMP.parse, token.value)
+                moment = TIMESTAMPTZ.parse(date_style.DEFAULT.run(TIMESTAMP.format, local))
                 edits[start, token.end] = quote_text(date_style.DEFAULT.run(TIMESTAMPTZ.format, moment))
     return bound.edited(edits) if edits else None
 

@@ -13,11 +13,11 @@ from collections.abc import Callable, Iterable, Iterator
 from decimal import Decimal
 from typing import Any, Final, NamedTuple
 
-from exdbsql.engine.query.functions.relative_dates import is_relative
 from exdbsql.schema.lexer.tokens import TokenKind, scan
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.number_types import read_numeric
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, NUMERIC, SqlType
+from exdbsql.schema.values.input_clock import is_relative
 from exdbsql.schema.versioning.overrides import overridable
 
 _STRING: Final = r"'[^']*+(?>''[^']*+)*+'"

@@ -14,6 +14,7 @@ from exdbsql.schema.sqlstate import ACTIVE_SQL_TRANSACTION
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.date_style import ISO_LITERALS
+from exdbsql.schema.values.input_clock import is_relative
 
 
 def with_constant_bound(session: CommandSession, statement: DdlStatement) -> DdlStatement:
@@ -49,7 +50,7 @@ def _evaluated(session: CommandSession, name: str, bound: Bound) -> Bound:
 
 def _literal(session: CommandSession, expression: str, kind: SqlType) -> str | None:
     is_literal, value = literal_value(parse_expression(expression))
-    if not is_literal or (kind.is_temporal and isinstance(value, str) and value.isalpha()):  # such as 'today'
+    if not is_literal or (kind.is_temporal and isinstance(value, str) and is_relative(value)):
         cast = "::text" if kind.is_text else f"::{kind}" if kind.is_temporal else ""
         rows = session.run(session.names.shown_sql(f"VALUES (({expression}){cast})"))[1]
         assert rows is not None

@@ -5,6 +5,7 @@ The client's text may contain a password. It is not cached, logged or attached t
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from typing import Final
 
 from exdbsql.cluster.features import LEVEL_3_DDL
@@ -23,6 +24,8 @@ from exdbsql.schema.model.access_actions import AccessAction, AlterDefaults, Gra
 from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.sqlstate import INVALID_CATALOG_NAME, SYNTAX_ERROR
+from exdbsql.schema.values.input_clock import at_time
+from exdbsql.schema.versioning.overrides import in_startup_schema
 
 STARTUP_DATABASE: Final = "schema"
 """The name of the database in which a start-up schema runs. The script may call it by any name."""
@@ -59,7 +62,7 @@ def parse_access(session: CommandSession, statement: AccessText) -> AccessChange
         parser = AccessParser(
             reader, session.settings.current_user, session.settings.session_user, session.names.path.database
         )
-        change = parser.statement()
+        change = at_time(None if in_startup_schema() else datetime.now(UTC), parser.statement)  # for VALID UNTIL
         reader.expect_end()
     return change
 

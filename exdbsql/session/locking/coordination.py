@@ -29,6 +29,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, ConflictError, Error, NoQuorumError, OperationalError
 from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.values.input_clock import at_time
 from exdbsql.session.locking.lock_owner import POLL_S
 from exdbsql.session.locking.locks import SessionLocks
 from exdbsql.session.locking.notifications import SessionNotifications
@@ -147,7 +148,7 @@ class SessionCoordination(SessionLocks):
         outer = self.defining, self._running.limits_memory, self._running.command
         self.defining, self._running.limits_memory, self._running.command = transaction, False, command
         try:
-            self._running.run(work)
+            at_time(transaction.now(), self._running.run, work)
         finally:
             self.defining, self._running.limits_memory, self._running.command = outer
 

@@ -19,7 +19,7 @@ from exdbsql.engine.query.codegen.function import with_exact_numerics
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InterfaceError, InternalError, OperationalError
 from exdbsql.schema.threads.decimal_context import SessionContext
-from exdbsql.schema.values import object_names
+from exdbsql.schema.values import input_clock, object_names
 from exdbsql.schema.values.date_style import DEFAULT, DateStyle
 from exdbsql.schema.values.date_style import current as current_date_style
 from exdbsql.schema.values.numbers import numeric_overflow
@@ -97,6 +97,7 @@ class ConcurrencyGuard:
         variables.run(setcontext, self._decimal_context)
         variables.run(executing.set, self.running)
         variables.run(object_names.current.set, self._object_names)
+        variables.run(input_clock.current.set, self._block.now)
         if self.date_style is not current_date_style.get():
             variables.run(current_date_style.set, self.date_style)
         return variables.run(work, *arguments)
@@ -125,6 +126,7 @@ class ConcurrencyGuard:
         variables.run(current_date_style.set, style)
         variables.run(executing.set, self.running)
         variables.run(object_names.current.set, self._object_names)
+        variables.run(input_clock.current.set, self._block.now)
         self.in_own_context: Callable[..., Any] = variables.run
 
     def run_cancellable(self, work: Callable[..., Any], *arguments: Any) -> Any:

@@ -188,6 +188,12 @@ class TransactionBlock:
             transaction.open_snapshot()
         return transaction
 
+    def now(self) -> datetime | None:
+        """The value of now(). Parameters are read before their transaction begins."""
+        if self.transaction is not None:
+            return self.transaction.now()
+        return None if self.start_times is None else self.start_times.transaction()
+
     def enter(self) -> Transaction:
         """The block's transaction for its next statement, begun now if it was not."""
         if self.transaction is None:

@@ -34,3 +34,10 @@ def join(g):
 def repeat(g):
     """A cached plan must follow definitions, roles and settings."""
     return g.pick(step for step in g.history[-25:] if step.startswith(("SELECT", "UPDATE", "CALL")))
+
+
+@feature(0.3)
+def special_dates(g):
+    word, kind = g.choice(["now()", "today", "Tomorrow 10:00", "yesterday"]), g.choice(["date", "timestamptz"])
+    value = g.choice([f"'{word}'::{kind}", f"lower('{word}')::{kind}", f"('{{{word}}}'::{kind}[])[1]"])
+    return f"SELECT {value}::date - current_date FROM {g.table()}"

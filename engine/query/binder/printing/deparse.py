@@ -17,7 +17,7 @@ from exdbsql.engine.query.binder.system.catalog_functions import system_type_nam
 from exdbsql.engine.query.catalog.member_names import function_schema, operator_sql
 from exdbsql.engine.query.functions.conversions import common_type
 from exdbsql.engine.query.functions.registry import REGISTRY
-from exdbsql.engine.query.functions.relative_dates import is_relative
+from exdbsql.engine.query.functions.relative_dates import has_dates
 from exdbsql.engine.query.functions.signatures import is_extension_type
 from exdbsql.engine.query.semantics import extension_operators
 from exdbsql.engine.query.semantics.other_dialects import standard_call
@@ -33,6 +33,7 @@ from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.pseudo_types import is_pseudo
 from exdbsql.schema.types.sql_types import BOOLEAN, CHAR, INTEGER, JSONB, NUMERIC, TEXT, VARCHAR, SqlType, array_of
+from exdbsql.schema.values.input_clock import is_relative
 from exdbsql.schema.values.session_zone import in_utc
 
 _NEVER, _OR, _AND, _NOT, _OPERATOR, _SUM, _PRODUCT, _ATOM = range(8)
@@ -77,7 +78,7 @@ def _unprintable() -> NotSupportedError:
 
 def _constant(text: str, target: SqlType) -> str:
     """A string as a constant of a type. The type's length or precision does not change the text."""
-    if target.is_temporal and is_relative(text):
+    if is_relative(text) and has_dates(target):
         return f"{quote_text(text)}::{target}"
     kind = target if target.name == "interval" else target.unconstrained
     value = in_utc(kind.parse, text)
