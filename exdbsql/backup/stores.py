@@ -231,6 +231,12 @@ class _Bucket(Store):
         except self._library.exceptions.AlreadyExistsError:
             raise self._exists(name) from None
         except (self._library.exceptions.BaseError, OSError, ValueError) as problem:
+            if "<Code>NoSuchUpload<" in str(problem):  # Also from the abort that follows a failure, which it hides.
+                raise OperationalError(
+                    f"{self.describe(name)}: the store lost the upload, or did not complete it in time",
+                    sqlstate=IO_ERROR,
+                    hint="A store that is slow to join the parts of a large object needs timeout=SECONDS in the URL.",
+                ) from None
             if isinstance(problem, FileNotFoundError) and "NoSuchBucket" not in str(problem):
                 raise self._missing(name) from None
             raise OperationalError(f"{self.describe(name)}: {_reason(str(problem))}", sqlstate=IO_ERROR) from None

@@ -37,7 +37,7 @@ def is_listening():
 
 
 @pytest.fixture
-def s3(tmp_path, monkeypatch):
+def s3(request, tmp_path, monkeypatch):
     """A server with an empty bucket. The environment has its keys, and no others."""
     assert [name for _, name in socket.if_nameindex()] == ["lo"], "run make test-object-store"
     for name in list(os.environ):
@@ -47,6 +47,7 @@ def s3(tmp_path, monkeypatch):
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", SECRET_KEY)
     (tmp_path / "s3/backups").mkdir(parents=True)
     options = ["--addr", f"127.0.0.1:{PORT}", "--auth-key", f"{ACCESS_KEY},{SECRET_KEY}", "--config", os.devnull]
+    options += getattr(request, "param", [])
     with subprocess.Popen(["rclone", "serve", "s3", tmp_path / "s3", "--quiet", *options]) as process:
         try:
             eventually(is_listening)

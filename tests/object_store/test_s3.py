@@ -7,20 +7,28 @@ import pytest
 from click.testing import CliRunner
 from store_contract import StoreContract, fails
 
-from exdbsql.backup.stores import open_store
+from exdbsql.backup.stores import PART_BYTES, open_store
 from exdbsql.shell.cli import main
 
 
+@pytest.mark.timeout(600)
 class TestBucket(StoreContract):
     @pytest.fixture
     def locate(self, s3):
-        return s3.url
+        # The server is silent while it writes a whole object, so the default timeout would test the disk's speed.
+        return lambda name: s3.url(name) + "&timeout=600"
 
 
 def test_a_paused_server_gives_a_timeout(s3):
     store = open_store(s3.url("a") + "&timeout=1")
     with s3.paused(), fails("58030", "s3://backups/a/b: .*TimedOut"):
         store.put("b", [b"1"])
+
+
+@pytest.mark.parametrize("s3", [["--bwlimit", "1k"]], indirect=True)
+def test_an_upload_that_the_server_completes_too_slowly_is_not_a_missing_object(s3):
+    with fails("58030", "s3://backups/a/b: .*(did not complete it in time|TimedOut)"):
+        open_store(s3.url("a") + "&timeout=3").put("b", [bytes(PART_BYTES + 1)])
 
 
 def test_errors_give_the_cause_without_credentials(s3, monkeypatch):
