@@ -22,7 +22,7 @@ def _classes(text: str) -> dict[str, frozenset[str]]:
 
 
 DDL: Final = _classes("""
-Access(roles,objects,defaults,next_role_id,view_options) AccessChange(database)
+Access(roles,objects,defaults,next_role_id,view_options) AccessChange(database,is_basic)
 AddColumn(constraints,if_not_exists,sequence) AddConstraint(primary,include) AddIdentity
 AddLabel(if_not_exists,neighbour,before) AlterDatabase(setting,value,new_name) AlterDefaults AlterDomain
 AlterIndex(if_exists) AlterMaterializedView(if_exists,is_populated) AlterSchema AlterSequence(if_exists,new_name)

@@ -5,8 +5,10 @@ from typing import Final
 
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.access import PREDEFINED_ROLES
 from exdbsql.schema.model.changed_objects import changed_tables
-from exdbsql.schema.model.parts import changed_entries, parts_of
+from exdbsql.schema.model.dependencies import structural_terms
+from exdbsql.schema.model.parts import ACCESS_PARTS, changed_entries, parts_of
 from exdbsql.schema.model.stored_calls import trees
 from exdbsql.schema.model.stored_texts import texts_of
 from exdbsql.schema.model.table import Table
@@ -31,7 +33,10 @@ def level_4_forms(catalog: PrivateCatalog) -> list[str]:
         forms.append("a change to numeric in a LOCAL or DISTRIBUTED table")
     if catalog.dictionary.access.admissions:
         forms.append("a confined site")
-    for part, _, _, new in changed_entries(parts_of(catalog.base), parts_of(catalog.dictionary)):
+    for part, key, _, new in changed_entries(parts_of(catalog.base), parts_of(catalog.dictionary)):
+        terms = [*structural_terms(part, key, new)] if new and part in (*ACCESS_PARTS, "policies") else []
+        roles = [term[1] for term in terms if term[0] == "role"] + [key] * (part == "roles")
+        forms += [f"the role {name}" for name in roles if name in PREDEFINED_ROLES]
         forms += [_PARTS[part]] if part in _PARTS else []
         forms += [form for one in (texts_of(part, new) if new else ()) for form in _text_forms(one.text)]
     return forms

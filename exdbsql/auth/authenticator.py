@@ -103,10 +103,10 @@ class Authenticator:
         """
         if not self.trusts(peer):
             return None
-        name, roles = user or SUPERUSER, self._access().roles
-        role = roles.get(name)
+        name, access = user or SUPERUSER, self._access()
+        role = access.roles.get(name)
         if role is None:
-            if len(roles) == 1:
+            if not access.has_created_roles:
                 return SUPERUSER
             raise self.refusal(peer, name, f'role "{_shown(name)}" does not exist')
         if not role.login:

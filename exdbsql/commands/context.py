@@ -195,8 +195,8 @@ class CommandSession(Protocol):
     def record_copy(self, rows: int) -> None:
         """Add a finished COPY FROM STDIN to the statistics."""
 
-    def require_superuser(self, what: str) -> None:
-        """Raise 42501 unless the current role is a superuser."""
+    def require_superuser(self, what: str, *roles: str) -> None:
+        """Raise 42501 unless the current role is a superuser or has the privileges of one of the predefined `roles`."""
 
     def require_privilege(self, table: Table, *privileges: str) -> None:
         """Raise 42501 unless the current role has one of the privileges."""

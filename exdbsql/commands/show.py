@@ -363,7 +363,7 @@ def _exchanges(session: ClusterSession) -> Answer:
     rows = [
         (wait.pid, command, phase.name.lower(), done, total or None)
         for wait, command, (phase, done, total) in session.cluster.replication.node.exchange.running()
-        if isinstance(wait, SessionWait) and access.is_member(user, wait.role, inherited=True)
+        if isinstance(wait, SessionWait) and access.has_role(user, wait.role, "pg_read_all_stats")
     ]
     return _answer(_shape("SHOW", "pid:integer", "command", "phase", "rows done:bigint", "rows total:bigint"), rows)
 

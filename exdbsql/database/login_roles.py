@@ -35,7 +35,7 @@ def has_roles(database: Database, user: str | None, *, allows_stored: bool) -> b
 
 
 def _has_other_roles(database: Database) -> bool:
-    return len(database.dictionary.access.roles) > 1
+    return database.dictionary.access.has_created_roles
 
 
 def needs_refresh(database: Database, user: str | None) -> bool:

@@ -165,10 +165,10 @@ def _oldest_snapshot(database: MonitoredDatabase) -> SnapshotStatus | None:
 
 
 def may_read_statements(access: Access, user: str, role_id: int) -> bool:
-    """Whether `user` has the privileges of the role that ran a statement."""
+    """Whether `user` has the privileges of pg_read_all_stats or of the role that ran a statement."""
     if user not in access.roles:
         return False
-    return access.is_superuser(user) or any(
+    return access.has_role(user, "pg_read_all_stats") or any(
         access.roles[name].id == role_id for name in access.memberships(user, inherited=True) if name in access.roles
     )
 

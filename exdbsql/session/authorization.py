@@ -27,7 +27,7 @@ class Authorization:
         self._block = block
         self._login = INITIAL_ACCESS.role(SUPERUSER)
         settings.check_identity = self._check_identity
-        settings.is_superuser = lambda role: engine.dictionary.access.is_superuser(role)
+        settings.has_role = lambda *roles: engine.dictionary.access.has_role(*roles)
 
     @property
     def identity(self) -> tuple[int, str, str, str] | None:
@@ -55,7 +55,7 @@ class Authorization:
         """Whether the current role may cancel or end a session that logged in as `target`."""
         access, user = self._engine.dictionary.access, self._block.given_values.current_user
         return access.is_superuser(user) or (
-            access.is_member(user, target, inherited=True) and not access.is_superuser(target)
+            access.has_role(user, target, "pg_signal_backend") and not access.is_superuser(target)
         )
 
     def log_in(self, name: str, database: str = "") -> None:
@@ -108,7 +108,7 @@ class Authorization:
         if name not in access.roles:
             raise ProgrammingError(f'role "{name}" does not exist', sqlstate=states.INVALID_PARAMETER_VALUE)
         if setting == "role":
-            if not access.is_member(self._settings.session_user, name):
+            if not access.is_member(self._settings.session_user, name, database=self._block.given_values.path.database):
                 raise denied(f'permission denied to set role "{name}"')
         elif name != self._login.name and not access.is_superuser(self._login.name):
             raise denied(f'permission denied to set session authorization "{name}"')

@@ -122,11 +122,11 @@ class SessionPlans:
         self.path = self._block.given_values.path = path
         self._use_catalog()
 
-    def require_superuser(self, what: str) -> None:
-        """Raise 42501 unless the current role is a superuser. `what` completes "must be superuser to"."""
+    def require_superuser(self, what: str, *roles: str) -> None:
+        """Raise 42501 unless the current role is a superuser or has the privileges of one of the predefined `roles`."""
         self._confirm_login(wait=False)
-        if not self.authorization.access().is_superuser(self._settings.current_user):
-            raise denied(f"must be superuser to {what}")
+        if not self.authorization.access().has_role(self._settings.current_user, *roles):
+            raise denied(f"must be {' or have privileges of '.join(('superuser', *roles))} to {what}")
 
     def require_privilege(self, table: Table, *privileges: str) -> None:
         """Raise 42501 unless the current role has one of the privileges."""

@@ -30,7 +30,6 @@ from exdbsql.schema.model.access import (
     LARGE_OBJECT,
     PRIVILEGES,
     PUBLIC,
-    SUPERUSER,
     Access,
     Acl,
     DefaultsKey,
@@ -71,7 +70,7 @@ _ROUTINE_WORDS: Final = {
 
 def change_access(dictionary: Dictionary, statement: AccessChange) -> tuple[Dictionary, list[str]]:
     """The dictionary after the statement, or the same one if nothing changes, and the notices for the client."""
-    changes = _Changes(dictionary, statement.role, statement.database)
+    changes = _Changes(dictionary, statement)
     changes.apply(statement.action)
     made = changes.dictionary
     return made if changes.access == made.access else made.changed(access=changes.access), changes.notices
@@ -90,9 +89,9 @@ def _trusted_language(name: str) -> str:
 
 
 class _Changes(RoleChanges):
-    def __init__(self, dictionary: Dictionary, user: str, database: str) -> None:
-        super().__init__(dictionary, user)
-        self._database = database
+    def __init__(self, dictionary: Dictionary, statement: AccessChange) -> None:
+        super().__init__(dictionary, statement.role, is_basic=statement.is_basic)
+        self._database = statement.database
 
     def apply(self, action: actions.AccessAction) -> None:
         self.access.role(self.user)
@@ -137,7 +136,9 @@ class _Changes(RoleChanges):
         self.access = replace(self.access, defaults=defaults)
 
     def _require_member(self, role: str, *, inherited: bool = False) -> None:
-        if not self.access.is_member(self.user, self.access.role(role).name, inherited=inherited):
+        if not self.access.is_member(
+            self.user, self.access.role(role).name, inherited=inherited, database=self._database
+        ):
             raise denied(f'must be member of role "{role}"')
 
     def _find(self, kind: str, name: str) -> ObjectKey:
@@ -230,7 +231,7 @@ class _Changes(RoleChanges):
             return owner, wanted
         self.access.require(self.user, key, *PRIVILEGES[key.kind])
         options = {(grant.grantee, grant.privilege) for grant in grants if grant.grantable}
-        roles = self.access.memberships(self.user, inherited=True)
+        roles = self.access.memberships(self.user, inherited=True, database=key.database)
         return max(((role, [p for p in wanted if (role, p) in options]) for role in roles), key=lambda c: len(c[1]))
 
     def _alter_defaults(self, action: actions.AlterDefaults) -> None:
@@ -291,9 +292,9 @@ class _Changes(RoleChanges):
     def _owned_by(self, roles: tuple[str, ...]) -> list[ObjectKey]:
         for role in roles:
             self._require_member(role, inherited=True)
-        if SUPERUSER in roles:
+        if any(role in INITIAL_ACCESS.roles for role in roles):
             raise ProgrammingError(
-                "cannot reassign or drop all objects of the built-in superuser",
+                "cannot reassign or drop all objects of a built-in role",
                 sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
             )
         return [key for key, acl in self.lists_naming(*roles) if acl.owner in roles and self._is_here(key)]

@@ -5,7 +5,18 @@ from itertools import product
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.policy_entries import policies_naming, with_policy_roles
 from exdbsql.schema.errors import OperationalError, ProgrammingError
-from exdbsql.schema.model.access import ATTRIBUTES, PUBLIC, SUPERUSER, Acl, Grant, ObjectKey, Role, denied
+from exdbsql.schema.model.access import (
+    ATTRIBUTES,
+    DATABASE_OWNER,
+    PREDEFINED_ROLES,
+    PUBLIC,
+    SUPERUSER,
+    Acl,
+    Grant,
+    ObjectKey,
+    Role,
+    denied,
+)
 from exdbsql.schema.model.access_actions import ConfigureRole, DefineRole, DropRoles, GrantRoles, RenameRole
 from exdbsql.schema.model.admissions import SAME_LOGINS, Admission
 from exdbsql.schema.model.dictionary import Dictionary
@@ -38,9 +49,11 @@ class RoleChanges:
         dictionary: the definitions.
         access: the result so far.
         notices: messages for the client.
+        is_basic: see `AccessChange`.
     """
 
-    def __init__(self, dictionary: Dictionary, user: str) -> None:
+    def __init__(self, dictionary: Dictionary, user: str, *, is_basic: bool) -> None:
+        self.is_basic = is_basic
         self.dictionary = dictionary
         self.access = dictionary.access
         self.user = user
@@ -52,6 +65,8 @@ class RoleChanges:
         for name in names:
             if public and name == PUBLIC:
                 found.append(name)
+            elif self.is_basic and name in PREDEFINED_ROLES:
+                self.notices.append(f'WARNING: role "{name}" needs ALTER CLUSTER UPGRADE, skipping')
             elif name in self.access.roles or name == PUBLIC or not self.access.is_superuser(self.user):
                 found.append(self.access.role(name).name)
             else:
@@ -77,9 +92,14 @@ class RoleChanges:
 
     def _require_new(self, name: str) -> None:
         if name in (PUBLIC, "none") or name.startswith("pg_"):
-            raise ProgrammingError(f'role name "{name}" is reserved', sqlstate=sqlstate.RESERVED_NAME)
+            raise _reserved(name)
         if name in self.access.roles:
             raise ProgrammingError(f'role "{name}" already exists', sqlstate=sqlstate.DUPLICATE_OBJECT)
+
+    def _alterable(self, name: str) -> Role:
+        if name in PREDEFINED_ROLES:
+            raise _reserved(name)
+        return self.access.role(name)
 
     def _require_removable(self, name: str, verb: str) -> None:
         self._require_manager(f"{verb} role", superuser=self.access.role(name).superuser)
@@ -90,7 +110,7 @@ class RoleChanges:
     def define(self, action: DefineRole) -> None:
         """CREATE ROLE and ALTER ROLE."""
         access, options = self.access, action.options
-        role = Role(action.name, access.next_role_id) if action.create else access.role(action.name)
+        role = Role(action.name, access.next_role_id) if action.create else self._alterable(action.name)
         attributes = frozenset(one for one in ATTRIBUTES if options.get(one, one in role.attributes))
         restricted = not (attributes | role.attributes).isdisjoint({"superuser", "replication", "bypassrls"})
         if action.create:
@@ -111,7 +131,7 @@ class RoleChanges:
 
     def configure(self, action: ConfigureRole) -> None:
         """ALTER ROLE ... SET and RESET."""
-        role = self.access.role(action.name)
+        role = self._alterable(action.name)
         if role.name != self.user:
             self._require_manager("alter role", superuser=role.superuser)
         settings = {name: value for name, value in role.settings.items() if action.setting not in (None, name)}
@@ -121,7 +141,7 @@ class RoleChanges:
 
     def rename(self, action: RenameRole) -> None:
         """ALTER ROLE ... RENAME TO."""
-        access, old, new = self.access, action.name, action.new_name
+        access, old, new = self.access, self._alterable(action.name).name, action.new_name
         self._require_removable(old, "rename")
         self._require_new(new)
         self.dictionary = with_policy_roles(self.dictionary, {old: new})
@@ -157,6 +177,9 @@ class RoleChanges:
                 self.notices.append(f'NOTICE: role "{name}" does not exist, skipping')
                 continue
             self._require_removable(name, "drop")
+            if name in PREDEFINED_ROLES:
+                message = f"cannot drop role {name} because it is required by the database system"
+                raise ProgrammingError(message, sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST)
             if dependents := self._dependents(name):
                 raise role_in_use(name, dependents)
             roles = {
@@ -184,9 +207,15 @@ class RoleChanges:
             access = self.access
             reaches_superuser = any(map(access.is_superuser, access.memberships(name)))
             if reaches_superuser or not access.is_admin(self.user, name):
-                self._require_manager(f'change the members of role "{name}"', superuser=reaches_superuser)
+                is_restricted = reaches_superuser or name in PREDEFINED_ROLES
+                self._require_manager(f'change the members of role "{name}"', superuser=is_restricted)
             member_of = dict(access.roles[member].member_of)
             if not action.revoke:
+                if DATABASE_OWNER in (name, member):
+                    what = "have explicit members" if name == DATABASE_OWNER else "be a member of any role"
+                    raise ProgrammingError(
+                        f'role "{DATABASE_OWNER}" cannot {what}', sqlstate=sqlstate.INVALID_GRANT_OPERATION
+                    )
                 if member in access.memberships(name):
                     raise ProgrammingError(
                         f'role "{name}" is a member of role "{member}"', sqlstate=sqlstate.INVALID_GRANT_OPERATION
@@ -230,6 +259,10 @@ class RoleChanges:
 
     def _put_admission(self, admission: Admission) -> None:
         self.access = replace(self.access, admissions=self.access.admissions.set(admission.node_id, admission))
+
+
+def _reserved(name: str) -> ProgrammingError:
+    return ProgrammingError(f'role name "{name}" is reserved', sqlstate=sqlstate.RESERVED_NAME)
 
 
 def _not_admitted(node_id: int, why: str) -> ProgrammingError:

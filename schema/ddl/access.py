@@ -90,7 +90,8 @@ class AccessParser:
     def statement(self) -> AccessChange:
         """Consume a statement for which `is_access_statement` is true."""
         tag, action = self._action()
-        return AccessChange(tag.upper(), action, self._database, role=self._user)
+        is_logged = not isinstance(self._reader, ResolvingReader)
+        return AccessChange(tag.upper(), action, self._database, is_logged, role=self._user)
 
     def _action(self) -> tuple[str, actions.AccessAction]:
         reader = self._reader

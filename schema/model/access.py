@@ -28,6 +28,9 @@ SUPERUSER: Final = "exdb"
 PUBLIC: Final = "public"
 """The grantee that stands for every role. No role can have this name."""
 
+DATABASE_OWNER: Final = "pg_database_owner"
+"""The role whose only member is the owner of the database in which it is used."""
+
 LARGE_OBJECT: Final = "large object"
 ROUTINE_KINDS: Final = ("function", "procedure", "aggregate", "operator")
 SIGNATURE_SEPARATOR: Final = "\x00"
@@ -68,6 +71,13 @@ class ObjectKey(NamedTuple):
     def stored_name(self) -> str:
         """The name, without the signature of a routine."""
         return self.name.partition(SIGNATURE_SEPARATOR)[0]
+
+    @property
+    def database(self) -> str | None:
+        """The database that it is or belongs to. The key of a large object does not tell."""
+        if self.kind == LARGE_OBJECT:
+            return None
+        return self.name if self.kind == "database" else split_name(self.stored_name)[0]
 
 
 DATABASE: Final = ObjectKey("database", "")
@@ -156,6 +166,35 @@ class Role:
         return "login" in self.attributes
 
 
+_PREDEFINED_IDS: Final = {
+    DATABASE_OWNER: 6171, "pg_read_all_data": 6181, "pg_write_all_data": 6182, "pg_monitor": 3373,
+    "pg_read_all_settings": 3374, "pg_read_all_stats": 3375, "pg_stat_scan_tables": 3377, "pg_signal_backend": 4200,
+    "pg_checkpoint": 4544, "pg_read_server_files": 4569, "pg_write_server_files": 4570, "pg_execute_server_program": 4571,
+}  # fmt: skip
+_OF_MONITOR: Final = dict.fromkeys(("pg_read_all_settings", "pg_read_all_stats", "pg_stat_scan_tables"), False)
+PREDEFINED_ROLES: Final = PersistentMap(
+    (name, Role(name, oid, member_of=_OF_MONITOR if name == "pg_monitor" else {}))
+    for name, oid in _PREDEFINED_IDS.items()
+)
+"""The roles of PostgreSQL 15. Every database has them, and stores one only if its memberships have changed."""
+
+_ON_ALL_DATA: Final = {"pg_read_all_data": {"SELECT"}, "pg_write_all_data": {"INSERT", "UPDATE", "DELETE"}}
+STATISTICS_VIEWS: Final = [
+    stored_name("", "pg_catalog", one) for one in ("pg_backend_memory_contexts", "pg_shmem_allocations")
+]
+"""The restricted system views that pg_read_all_stats can read."""
+
+
+def _is_implied(role: str, key: ObjectKey, privilege: str) -> bool:
+    """Whether a predefined role has a privilege without a grant. None can write to a system relation."""
+    if key.kind not in ("table", "view", "sequence"):
+        return role in _ON_ALL_DATA and (key.kind, privilege) == ("schema", "USAGE")
+    _, schema, name = split_name(key.name)
+    if role == "pg_read_all_stats":
+        return privilege == "SELECT" and stored_name("", schema, name) in STATISTICS_VIEWS
+    return privilege in _ON_ALL_DATA.get(role, ()) and (privilege == "SELECT" or schema not in SYSTEM_SCHEMAS)
+
+
 def initial_acl(kind: str, owner: str, name: str = PUBLIC_SCHEMA) -> Acl:
     """The list of a new object if no default privileges apply."""
     grants = [Grant(owner, privilege, owner) for privilege in PRIVILEGES[kind]]
@@ -186,7 +225,7 @@ class Access:
     """
 
     roles: PersistentMap[str, Role] = field(
-        default_factory=lambda: PersistentMap({SUPERUSER: Role(SUPERUSER, 10, frozenset(ATTRIBUTES))})
+        default_factory=lambda: PREDEFINED_ROLES.set(SUPERUSER, Role(SUPERUSER, 10, frozenset(ATTRIBUTES)))
     )
     objects: PersistentMap[ObjectKey, Acl] = field(default_factory=PersistentMap)
     defaults: PersistentMap[DefaultsKey, frozenset[Grant]] = field(default_factory=PersistentMap)
@@ -198,6 +237,11 @@ class Access:
     def __post_init__(self) -> None:
         for part in ("roles", "objects", "defaults", "admissions"):
             object.__setattr__(self, part, persistent(getattr(self, part)))
+
+    @property
+    def has_created_roles(self) -> bool:
+        """Whether a role exists besides the built-in superuser and the predefined roles."""
+        return len(self.roles) > len(PREDEFINED_ROLES) + 1
 
     def role(self, name: str) -> Role:
         """The role called `name`. Raises ProgrammingError 42704 if it does not exist."""
@@ -220,18 +264,26 @@ class Access:
         """Whether the role exists and is a superuser. Membership does not confer this attribute."""
         return name in self.roles and self.roles[name].superuser
 
-    def memberships(self, name: str, *, inherited: bool = False) -> list[str]:
-        """The role and those that it belongs to, nearest first. With `inherited`, NOINHERIT ends a chain."""
+    def memberships(self, name: str, *, inherited: bool = False, database: str | None = None) -> list[str]:
+        """The role and those that it belongs to, nearest first. With `inherited`, NOINHERIT ends a chain.
+
+        DATABASE_OWNER has a member only within a `database`.
+        """
         found = [name] if name in self.roles else []
+        owner = None if database is None else self.acl(ObjectKey("database", database)).owner
         for member in found:
             role = self.roles[member]
             if not inherited or "inherit" in role.attributes:
-                found += sorted(role.member_of.keys() - found)
+                found += sorted(role.member_of.keys() - found) + [DATABASE_OWNER] * (member == owner != DATABASE_OWNER)
         return found
 
-    def is_member(self, name: str, of: str, *, inherited: bool = False) -> bool:
+    def is_member(self, name: str, of: str, *, inherited: bool = False, database: str | None = None) -> bool:
         """Whether a role can become another or, with `inherited`, has its privileges already."""
-        return self.is_superuser(name) or of in self.memberships(name, inherited=inherited)
+        return self.is_superuser(name) or of in self.memberships(name, inherited=inherited, database=database)
+
+    def has_role(self, name: str, *others: str) -> bool:
+        """Whether a role is a superuser or has the privileges of one of the others, such as pg_monitor."""
+        return self.is_superuser(name) or any(one in others for one in self.memberships(name, inherited=True))
 
     def is_admin(self, name: str, of: str) -> bool:
         """Whether a role has the admin option on another."""
@@ -249,13 +301,16 @@ class Access:
 
     def owns(self, name: str, key: ObjectKey) -> bool:
         """Whether a role has the rights of the object's owner."""
-        return self.is_member(name, self.acl(key).owner, inherited=True)
+        return self.is_member(name, self.acl(key).owner, inherited=True, database=key.database)
 
     def allows(self, name: str, key: ObjectKey, *privileges: str, grantable: bool = False) -> bool:
         """Whether a role has at least one of the privileges."""
         if self.is_superuser(name) or (grantable and self.owns(name, key)):
             return True
-        grantees = [PUBLIC, *self.memberships(name, inherited=True)]
+        grantees = [PUBLIC, *self.memberships(name, inherited=True, database=key.database)]
+        predefined = () if grantable else (one for one in grantees if one in _PREDEFINED_IDS)
+        if any(_is_implied(role, key, privilege) for role in predefined for privilege in privileges):
+            return True
         grants = self.acl(key).grants
         return any(g.privilege in privileges and g.grantee in grantees and g.grantable >= grantable for g in grants)
 
@@ -288,7 +343,7 @@ INITIAL_ACCESS: Final = Access()
 
 def access_to_wire(access: Access) -> list[Any]:
     """Convert to plain lists. The result contains the verifiers and must not reach a client."""
-    roles = [role_to_wire(role) for _, role in sorted(access.roles.items())]
+    roles = [role_to_wire(role) for name, role in sorted(access.roles.items()) if role != PREDEFINED_ROLES.get(name)]
     objects = sorted([*key, acl.owner, _lists(acl.grants)] for key, acl in access.objects.items())
     defaults = sorted([*key, _lists(grants)] for key, grants in access.defaults.items())
     admissions = map(admission_to_wire, sorted(access.admissions.values()))
@@ -303,7 +358,7 @@ def access_from_wire(packed: Any) -> Access:
     """The inverse of `access_to_wire`. Malformed data raises TypeError or ValueError."""
     roles, objects, defaults, next_role_id, view_options, *admissions = packed
     return Access(
-        PersistentMap((role.name, role) for role in map(role_from_wire, roles)),
+        PREDEFINED_ROLES.updated((role.name, role) for role in map(role_from_wire, roles)),
         PersistentMap((ObjectKey(*key), Acl(owner, frozenset(map(Grant._make, of)))) for *key, owner, of in objects),
         PersistentMap((DefaultsKey(*key), frozenset(map(Grant._make, grants))) for *key, grants in defaults),
         int(next_role_id),

@@ -344,11 +344,12 @@ class NoEffect(Statement):
 
 @lazy_dataclass(frozen=True)
 class AccessChange(Statement):
-    """A statement on roles, owners or privileges."""
+    """A statement on roles, owners or privileges. With `is_basic`, it skips predefined roles and columns."""
 
     tag: str
     action: AccessAction
     database: str = ""
+    is_basic: bool = False
 
 
 @lazy_dataclass(frozen=True)

@@ -2,7 +2,7 @@
 
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.access import PUBLIC, ObjectKey, denied, schema_key
+from exdbsql.schema.model.access import PUBLIC, ObjectKey, database_key, denied, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.model.policies import Policy
@@ -45,7 +45,7 @@ def has_row_privilege(dictionary: Dictionary, table: Table, role: str, privilege
 
 def policies_of(dictionary: Dictionary, table: str, role: str) -> list[Policy]:
     """The policies of a table that name PUBLIC, or a role whose privileges `role` has."""
-    roles = {PUBLIC, *dictionary.access.memberships(role, inherited=True)}
+    roles = {PUBLIC, *dictionary.access.memberships(role, inherited=True, database=database_key(table).name)}
     return [one for one in dictionary.policies[table].policies if not roles.isdisjoint(one.roles)]
 
 

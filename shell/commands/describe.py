@@ -97,7 +97,7 @@ _ROLES = _Kind(
     "role",
     "SELECT rolname AS role, rolcanlogin AS login, rolsuper AS superuser, rolcreaterole AS createrole, "
     "(SELECT string_agg(pg_get_userbyid(roleid), ', ') FROM pg_auth_members WHERE member = r.oid) AS member_of "
-    "FROM pg_roles r ORDER BY rolname",
+    "FROM pg_roles r WHERE rolname !~ '^pg_' ORDER BY rolname",
 )
 _PRIVILEGES = _Kind(
     "relation",

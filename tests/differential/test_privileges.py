@@ -18,7 +18,10 @@ from exdbsql.schema.errors import Error
 
 SCRIPTS = [
     Path(__file__).with_name(name)
-    for name in ("privileges.txt", "other_roles.txt", "row_security.txt", "implied_privileges.txt", "publications.txt")
+    for name in (
+        *("privileges.txt", "other_roles.txt", "row_security.txt", "implied_privileges.txt", "publications.txt"),
+        "predefined_roles.txt",
+    )
 ]
 
 

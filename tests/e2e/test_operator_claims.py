@@ -149,7 +149,7 @@ def test_a_limit_is_exact(con, sql, limit, expected):
         ("ALTER ROLE exdb NOSUPERUSER", "42501"),
         ("ALTER ROLE r CONNECTION LIMIT 3", "0A000"),
         (f"ALTER ROLE r PASSWORD 'md5{'a' * 32}'", "0A000"),
-        ("SET ROLE pg_read_all_data", "22023"),
+        ("SET ROLE pg_maintain", "22023"),
         ("ALTER TABLE t OWNER TO r, ADD b integer", "0A000"),
         ("CREATE POLICY p ON t USING (EXISTS (TABLE scratch))", "42P01"),
         ("CREATE POLICY p ON scratch USING (EXISTS (TABLE t))", "0A000"),

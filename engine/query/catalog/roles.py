@@ -1,4 +1,4 @@
-"""Builds the catalog relations and columns that show roles and privileges. Only superusers see verifiers."""
+"""Builds the catalog relations and columns that show roles and privileges."""
 
 from collections.abc import Iterable
 from typing import Any, Final
@@ -95,7 +95,7 @@ def _verifier(source: CatalogSource, role: Role, keyring: Keyring) -> str | None
 
     Another role can reach these rows through a view. It gets NULL, because a placeholder would restore as a password.
     """
-    if role.verifier is None or not source.access.is_superuser(source.role):
+    if role.verifier is None or not source.access.has_role(source.role, "pg_read_all_data"):
         return None
     if source.access.site_of_login(role.name) != keyring.site:  # Restored without its admission, it would open the hub.
         return None

@@ -6,7 +6,7 @@ from typing import Final
 from exdbsql.engine.query.catalog import oids, roles
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, split_name
-from exdbsql.schema.model.access import ROUTINE_KINDS, SUPERUSER, Acl, ObjectKey
+from exdbsql.schema.model.access import INITIAL_ACCESS, ROUTINE_KINDS, Acl, ObjectKey
 from exdbsql.schema.model.oids import derived_oid
 
 _RELATION_KINDS: Final = ("table", "view", "sequence")
@@ -34,10 +34,10 @@ def _address(source: CatalogSource, key: ObjectKey) -> tuple[str, int]:
 
 
 def _on_roles(source: CatalogSource, database: int, address: tuple[str, int], names: Iterable[str], kind: str) -> Rows:
-    """Nothing depends on the first superuser, which cannot be dropped."""
+    """Nothing depends on a built-in role, which cannot be dropped."""
     known, (catalog, oid) = source.access.roles, address
     for name in sorted(names):
-        if name != SUPERUSER and name in known:
+        if name not in INITIAL_ACCESS.roles and name in known:
             yield database, oids.CATALOGS[catalog], oid, 0, oids.CATALOGS["pg_authid"], known[name].id, kind
 
 

@@ -8,7 +8,7 @@ from functools import cache
 from exdbsql.schema.catalogs.declarations import system_relations
 from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.lexer.stored_names import stored_name
-from exdbsql.schema.model.access import PUBLIC, SUPERUSER, Access, Acl, Grant, ObjectKey, initial_acl
+from exdbsql.schema.model.access import PUBLIC, STATISTICS_VIEWS, SUPERUSER, Access, Acl, Grant, ObjectKey, initial_acl
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.row_types import system_columns
 from exdbsql.schema.model.table import Table, TableKind, View
@@ -21,15 +21,16 @@ from exdbsql.schema.types.standard_domains import STANDARD_DOMAINS
 def system_dictionary() -> Dictionary:
     """The tables, views and domains of both system schemas, with their privileges."""
     tables, views, lists = {}, {}, {}
-    readable = Acl(SUPERUSER, initial_acl("table", SUPERUSER).grants | {Grant(PUBLIC, "SELECT", SUPERUSER)})
+    initial = initial_acl("table", SUPERUSER).grants
     for one in system_relations().values():
         name = stored_name("", one.schema, one.name)
         if one.kind == "table":
             tables[name] = Table(one.oid, name, TableKind.LOCAL, system_columns(one))
         else:
             views[name] = View(name, "SELECT")
-        if not one.is_restricted:
-            lists[ObjectKey(one.kind, name)] = readable
+        if not one.is_restricted or name in STATISTICS_VIEWS:
+            reader = "pg_read_all_stats" if one.is_restricted else PUBLIC
+            lists[ObjectKey(one.kind, name)] = Acl(SUPERUSER, initial | {Grant(reader, "SELECT", SUPERUSER)})
     access = Access(objects=PersistentMap(lists))
     types: dict[str, SqlType] = {one.name: one for one in STANDARD_DOMAINS.values()}
     return new_dictionary(

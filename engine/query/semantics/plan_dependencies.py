@@ -13,7 +13,7 @@ from typing import TypeVar
 from exdbsql.engine.mvcc.tables.catalog import Catalog, Definitions
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import ConflictError, Error
-from exdbsql.schema.model.access import SUPERUSER, VIEW_OPTIONS, ObjectKey, schema_key
+from exdbsql.schema.model.access import SUPERUSER, VIEW_OPTIONS, ObjectKey, database_key, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_references import keys_from_rows, keys_to_rows
 from exdbsql.schema.model.partition_tree import ancestors_of, partitions_of, subtree_of
@@ -195,7 +195,8 @@ def _state(definitions: Catalog, names: Names, name: str) -> tuple[object, ...]:
             dictionary.sequences_of(name),
             dictionary.triggers.get(name),
             (security := dictionary.policies.get(name)),
-            security and (access.roles, access.acl(ObjectKey("table", name)).owner),
+            security
+            and (access.roles, access.acl(ObjectKey("table", name)).owner, access.acl(database_key(name)).owner),
         )
     if (view := dictionary.views.get(name)) is not None:
         options = [(name, option) in access.view_options for option in VIEW_OPTIONS]

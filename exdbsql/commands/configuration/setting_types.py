@@ -50,7 +50,7 @@ class Setting:
         bounds: the least and greatest number, in that unit.
         choices: the values of an enum.
         is_privileged: whether only a superuser may change it.
-        is_secret: whether only a superuser may read it.
+        is_secret: whether only superusers and pg_read_all_settings may read it.
     """
 
     default: str

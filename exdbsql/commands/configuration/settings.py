@@ -57,7 +57,7 @@ class Settings:
         check_identity: called with the name and value before one of those two is set.
         identity_changed: called when one of those roles has changed.
         is_restricted: whether a security-restricted operation is running.
-        is_superuser: whether a role is a superuser.
+        has_role: see `Access.has_role`.
     """
 
     __slots__ = (
@@ -69,10 +69,10 @@ class Settings:
         "check_growth",
         "check_identity",
         "current_user",
+        "has_role",
         "identity_changed",
         "is_restricted",
         "is_standby",
-        "is_superuser",
         "selected_role",
         "session_user",
         "values",
@@ -91,12 +91,12 @@ class Settings:
         self.identity_changed: Callable[[], None] = lambda: None
         self.is_restricted = False
         self.is_standby: Callable[[], bool] = bool
-        self.is_superuser: Callable[[str], bool] = lambda role: role == SUPERUSER
+        self.has_role: Callable[..., bool] = lambda role, *_: role == SUPERUSER
 
     def set_defaults(self, defaults: Mapping[str, str]) -> None:
         """Add defaults of the server or of a role, to which RESET returns. Errors are those of `set`."""
         checked = Settings()
-        checked.is_superuser = lambda role: True
+        checked.has_role = lambda *_: True
         for name, value in defaults.items():
             checked.set(name, value)
         self._defaults = {**self._defaults, **checked.values.session}
@@ -123,14 +123,14 @@ class Settings:
             ProgrammingError: no such setting (42704).
         """
         if name == "is_superuser":
-            return "on" if self.is_superuser(self.current_user) else "off"
+            return "on" if self.has_role(self.current_user) else "off"
         if name == "in_hot_standby":
             return "on" if self.is_standby() else "off"
         setting = CUSTOM if name in self._custom else _ROLE if name in IDENTITY else find_setting(name)
         if setting is CUSTOM and name not in self._custom:
             raise unknown_setting(name)
-        if setting.is_secret and not self.is_superuser(self.current_user):
-            raise denied(f'must be superuser to examine "{name}"')
+        if setting.is_secret and not self.has_role(self.current_user, "pg_read_all_settings"):
+            raise denied(f'must be superuser or have privileges of pg_read_all_settings to examine "{name}"')
         return self.values.local.get(name, self.values.session.get(name, self._defaults.get(name, setting.default)))
 
     def _find(self, name: str) -> Setting:
@@ -144,7 +144,7 @@ class Settings:
         """The current values, independent of the session."""
         other = Settings()
         other.values, other._custom, other._defaults = self.values, self._custom, self._defaults
-        other.is_superuser, other.current_user, other.is_standby = self.is_superuser, self.current_user, self.is_standby
+        other.has_role, other.current_user, other.is_standby = self.has_role, self.current_user, self.is_standby
         other._acting, other.is_restricted = self._acting, self.is_restricted
         return other
 
@@ -177,7 +177,7 @@ class Settings:
         if self._acting is not None and name in IDENTITY:
             place = "security-restricted operation" if self.is_restricted else "security-definer function"
             raise denied(f'cannot set parameter "{name}" within {place}')
-        if setting.is_privileged and not self.is_superuser(self.current_user):
+        if setting.is_privileged and not self.has_role(self.current_user):
             raise denied(f'permission denied to set parameter "{name}"')
         if setting.check is None:
             raise ProgrammingError(
@@ -274,7 +274,7 @@ class Settings:
 
     def all(self) -> list[tuple[str, str]]:
         """Every setting that the role may read, with its value, by name."""
-        reads_all, known = self.is_superuser(self.current_user), server_settings() | SETTINGS
+        reads_all, known = self.has_role(self.current_user, "pg_read_all_settings"), server_settings() | SETTINGS
         return [(name, self.get(name)) for name in sorted(known) if reads_all or not known[name].is_secret]
 
 

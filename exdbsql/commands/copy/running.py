@@ -37,7 +37,9 @@ def run_copy(session: CopyingSession, copy: Copy) -> Answer:
             sqlstate=states.SYNTAX_ERROR,
             hint="with cursor.copy(sql) as copy: ...",
         )
-    session.require_superuser("COPY to or from a file")
+    session.require_superuser(
+        "COPY to or from a file", "pg_read_server_files" if copy.is_from else "pg_write_server_files"
+    )
     if not session.may_use_files:
         raise ProgrammingError(
             "permission denied to COPY to or from a file",

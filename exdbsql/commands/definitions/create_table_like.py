@@ -46,7 +46,7 @@ def _source(session: CommandSession, name: str) -> Table:
         return Table(0, name, TableKind.REPLICATED, tuple(Column(one.name, one.type or TEXT) for one in columns))
     if (system := stored_system_relation(name)) is not None:
         if system.is_restricted:
-            session.require_superuser(f"copy the definition of {system.name}")
+            session.require_superuser(f"copy the definition of {system.name}", "pg_read_all_data")
         copied = (Column(one.name, _stored_type(one.type), not_null=one.not_null) for one in system.attributes)
         return Table(0, name, TableKind.REPLICATED, tuple(copied))
     if name not in dictionary.tables and name in dictionary.relation_names():

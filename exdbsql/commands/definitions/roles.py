@@ -24,6 +24,7 @@ from exdbsql.schema.model.access_actions import AccessAction, AlterDefaults, Gra
 from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.sqlstate import INVALID_CATALOG_NAME, SYNTAX_ERROR
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.values.input_clock import at_time
 from exdbsql.schema.versioning.overrides import in_startup_schema
 
@@ -64,7 +65,8 @@ def parse_access(session: CommandSession, statement: AccessText) -> AccessChange
         )
         change = at_time(None if in_startup_schema() else datetime.now(UTC), parser.statement)  # for VALID UNTIL
         reader.expect_end()
-    return change
+    # Earlier releases skip what needs level 4, so a script that has it must neither fail nor activate that level.
+    return replace(change, is_basic=not (session.engine.has_level_4() or _revokes(change.action)))
 
 
 def has_effect(session: CommandSession, database: CommandDatabase, change: AccessChange) -> bool:
@@ -138,7 +140,7 @@ def skips_unknown_role(session: CommandSession, setting: str, name: str | None) 
     access = session.dictionary.access
     if name in access.roles or not access.is_superuser(session.settings.current_user):
         return False
-    if len(access.roles) > 1 and (setting == "role" or not _loads_dump(session)):
+    if access.has_created_roles and (setting == "role" or not _loads_dump(session)):
         return False
     _notice(session, f'WARNING: role "{name}" does not exist, skipping')
     return True

@@ -28,7 +28,7 @@ from exdbsql.schema.lexer.stored_names import (
     split_name,
     without_prefixes,
 )
-from exdbsql.schema.model.access import ObjectKey, language_key
+from exdbsql.schema.model.access import INITIAL_ACCESS, ObjectKey, language_key
 from exdbsql.schema.model.ddl_statements import (
     AlterRoutine,
     AlterTable,
@@ -89,7 +89,7 @@ def check_code(session: CommandSession, statement: DdlStatement, text: str) -> N
 def _authorize_expressions(before: Dictionary, statement: CreateIndex | AlterTable) -> None:
     """The table's owner builds an index, and the current role computes a column."""
     access = before.access
-    if not before.routines or len(access.roles) == 1:
+    if not before.routines or access == INITIAL_ACCESS:
         return
     name = statement.index.table if isinstance(statement, CreateIndex) else statement.name
     made = before.preview(statement)

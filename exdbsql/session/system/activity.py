@@ -108,7 +108,7 @@ class Activity:
             "application_name": other.settings.get("application_name"),
             "backend_xid": transaction_id(other),
         }
-        if not access.is_member(self._session.block.given_values.current_user, login, inherited=True):
+        if not access.has_role(self._session.block.given_values.current_user, login, "pg_read_all_stats"):
             return public | {"query": HIDDEN}
         is_active = other is self._session or other.state in ("active", "waiting")
         awaited, query, started = other.coordination.awaited, other.last_query, other.timer.started

@@ -16,7 +16,7 @@ class ClientViews:
 
     def _visible(self) -> list[Session]:
         access, user = self._session.dictionary.access, self._session.block.given_values.current_user
-        return [other for other in self._sessions() if access.is_member(user, other.login_name, inherited=True)]
+        return [other for other in self._sessions() if access.has_role(user, other.login_name, "pg_read_all_stats")]
 
     def _identity(self, other: Session) -> dict[str, object]:
         database = self._session.dictionary.oid_of.database(other.path.database)

@@ -66,7 +66,7 @@ class StatisticsViews:
         for other in self._database.sessions():
             transaction = other.coordination.defining
             progress = transaction and transaction.builds and transaction.builds.progress
-            if progress and access.is_member(self._user, other.login_name, inherited=True):
+            if progress and access.has_role(self._user, other.login_name, "pg_read_all_stats"):
                 phase, done, total = progress
                 yield {"pid": other.pid, "phase": without_prefixes(phase), "rows_done": done, "rows_total": total}
 

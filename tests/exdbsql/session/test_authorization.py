@@ -172,7 +172,7 @@ def test_errors_do_not_repeat_a_password(admin, rest):
 
 def test_clients_receive_no_verifiers(admin, service):
     session = connect_remote(f"exdb://{service.address}/")
-    assert list(session.dictionary().access.roles) == ["exdb"]
+    assert not session.dictionary().access.has_created_roles
     session.close()
 
 

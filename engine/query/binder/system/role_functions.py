@@ -60,13 +60,18 @@ class PrivilegeInquiry:
         access, name = self._access, self._role(role)
         wanted = [self._privilege(text) for text in privileges.split(",")]
         if self._kind == "role":
-            of = self._role(target)
+            of, database = self._role(target), self._names.path.database
             return any(
-                access.is_admin(name, of) if option else access.is_member(name, of, inherited=privilege == "USAGE")
+                access.is_admin(name, of)
+                if option
+                else access.is_member(name, of, inherited=privilege == "USAGE", database=database)
                 for privilege, option in wanted
             )
         if self._kind == "table" and (system := stored_system_relation(self._lookups.relation(target))):
-            return access.is_superuser(name) or (("SELECT", False) in wanted and not system.is_restricted)
+            reads = not system.is_restricted or access.allows(
+                name, ObjectKey(system.kind, self._names.stored(system)), "SELECT"
+            )
+            return access.is_superuser(name) or (("SELECT", False) in wanted and reads)
         routine = self._lookups.routine(target) if self._kind == "function" else None
         if routine is not None and routine.key is None:
             return access.is_superuser(name) or ("EXECUTE", False) in wanted

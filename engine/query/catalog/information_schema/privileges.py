@@ -11,7 +11,7 @@ from exdbsql.engine.query.catalog.information_schema.visibility import ON_COLUMN
 from exdbsql.engine.query.catalog.procedures import Procedures
 from exdbsql.engine.query.catalog.roles import acl_items
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
-from exdbsql.schema.model.access import PUBLIC, Acl, initial_acl
+from exdbsql.schema.model.access import DATABASE_OWNER, PUBLIC, Acl, ObjectKey, initial_acl
 
 _View = Callable[[CatalogSource], NamedRows]
 
@@ -23,6 +23,8 @@ def enabled_roles(source: CatalogSource) -> Rows:
 
 def applicable_roles(source: CatalogSource) -> NamedRows:
     """The memberships of the enabled roles."""
+    if is_enabled(source, owner := source.access.acl(ObjectKey("database", source.names.path.database)).owner):
+        yield row(grantee=owner, role_name=DATABASE_OWNER, is_grantable="NO")
     for name, role in sorted(source.access.roles.items()):
         for granted, is_admin in sorted(role.member_of.items()) if is_enabled(source, name) else ():
             yield row(grantee=name, role_name=granted, is_grantable=yes(is_admin))

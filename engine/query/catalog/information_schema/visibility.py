@@ -30,4 +30,5 @@ def sees(source: CatalogSource, target: str | ObjectKey, privileges: tuple[str, 
 
 def is_enabled(source: CatalogSource, role: str) -> bool:
     """Whether the role of the source has the privileges of another."""
-    return role in source.access.roles and source.access.is_member(source.role, role, inherited=True)
+    access, database = source.access, source.names.path.database
+    return role in access.roles and access.is_member(source.role, role, inherited=True, database=database)
