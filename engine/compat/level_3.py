@@ -48,6 +48,8 @@ def _text_forms(text: str) -> Iterator[str]:
             yield f"an overload that would take over a stored call of {bare_name(node.name)}"
         elif isinstance(node, nodes.Call) and node.name == "pg_get_publication_tables":
             yield f"the function {node.name}"
+        elif isinstance(node, nodes.SortKey) and node.using:
+            yield f"ORDER BY ... USING {node.using}"
         elif isinstance(node, nodes.Statement | nodes.Join):
             names = list(_table_names(node))
             if len(set(names)) < len(names):

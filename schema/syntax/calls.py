@@ -5,6 +5,7 @@ from typing import Final
 
 from exdbsql.schema.lexer.identifiers import FUNCTION_NAME_WORDS, RESERVED_WORDS
 from exdbsql.schema.lexer.stored_names import OVERLOAD_ID, PUBLIC_SCHEMA
+from exdbsql.schema.lexer.tokens import is_operator_symbol
 from exdbsql.schema.syntax import nodes, operands, operators, queries, sql_json
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.reader import STRING, Reader
@@ -204,14 +205,16 @@ _FORMS: Final[dict[str, Callable[[Reader, int, str], Expression]]] = {
 def read_sort_key(reader: Reader) -> nodes.SortKey:
     """Read an item of ORDER BY."""
     start, value = reader.start, operators.read_expression(reader)
+    using = None
     if reader.accept("using"):
-        if reader.key not in ("<", ">"):
-            raise reader.unsupported("ORDER BY USING with an operator other than < and >")
-        descending = reader.take().value == ">"
+        if reader.key != "operator" and not is_operator_symbol(reader.key):
+            raise reader.error(expected="an operator")
+        symbol = operators.read_operator_name(reader)
+        descending, using = ">" in symbol, None if symbol in ("<", ">") else symbol
     else:
         descending = reader.accept_one_of("asc", "desc") == "desc"
     nulls_first = reader.expect_one_of("first", "last") == "first" if reader.accept("nulls") else None
-    return nodes.SortKey(start, value, descending, nulls_first)
+    return nodes.SortKey(start, value, descending, nulls_first, using)
 
 
 def read_window(reader: Reader) -> nodes.Window:

@@ -387,6 +387,8 @@ class SortKey(Node):
     value: Expression
     descending: bool
     nulls_first: bool | None
+    using: str | None = None
+    """The operator after USING, unless it is < or >."""
 
 
 @lazy_dataclass(eq=False, repr=False)

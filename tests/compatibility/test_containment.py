@@ -102,6 +102,7 @@ def test_the_optional_fields_that_level_1_lacks():
         "StorageSetting.on_conflict",
     }
     assert unknown == {
+        "SortKey.using",
         "Access.admissions",
         *storage,
         *("Table.partition_key", "Table.partition_of"),

@@ -10,6 +10,7 @@ SCHEMA = "CREATE FUNCTION f(n integer) RETURNS integer RETURN n; CREATE VIEW v A
 NEWER = (
     "CREATE FUNCTION f(n integer, m integer DEFAULT 0) RETURNS integer RETURN -1",
     "CREATE VIEW namesakes AS SELECT s.t.n FROM public.t JOIN s.t ON true",
+    "CREATE VIEW sorted AS SELECT n::text FROM t ORDER BY 1 USING ~<~",
     "CREATE PUBLICATION p FOR TABLE t",
     "CREATE VIEW listed AS SELECT relid FROM pg_get_publication_tables('p')",
 )

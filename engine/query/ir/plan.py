@@ -497,6 +497,7 @@ class OrderColumn:
     descending: bool
     nulls_first: bool
     nullable: bool
+    ignores_collation: bool = False
 
 
 @immutable

@@ -244,7 +244,10 @@ class _Rewriter:
         return column
 
     def _sort(self, old: p.Sort, new: p.Sort) -> p.Plan:
-        keys = [(key.index, self._name(self._collations.output(old.child, key.index))) for key in old.keys]
+        keys = [
+            (key.index, None if key.ignores_collation else self._name(self._collations.output(old.child, key.index)))
+            for key in old.keys
+        ]
         if not any(name for _, name in keys):
             return new
         width = len(p.output_columns(new.child))

@@ -13,7 +13,8 @@ def select(g):
 @feature(2)
 def select_first(g):
     table = g.table("rpvm")
-    return f"SELECT {g.column(table)} FROM {table}{g.where(table, 0.3)} ORDER BY 1{g.maybe(' DESC')} LIMIT 3"
+    order = g.choice(["ASC", "DESC", "ASC", "DESC", "USING >", "USING ~<~", "USING ~>~"])
+    return f"SELECT {g.column(table)} FROM {table}{g.where(table, 0.3)} ORDER BY 1 {order} LIMIT 3"
 
 
 @feature(1)

@@ -26,8 +26,10 @@ from exdbsql.engine.query.ir.plan import AggregateCall, SortKey, used_rels, walk
 from exdbsql.engine.query.library.json_values import RawJson
 from exdbsql.engine.query.library.number_values import hypothetical_rank
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.collation_derivation import with_collation
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.extension_operators import as_text
+from exdbsql.engine.query.semantics.ordering_operators import check_ordering_operator
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, BYTEA, DOUBLE, JSON, TEXT, array_of
@@ -39,6 +41,9 @@ if TYPE_CHECKING:
 def sort_key(binder: ExpressionBinder, node: syntax.SortKey) -> SortKey:
     """One key of the ORDER BY of an aggregate or a window."""
     expr = operators.sortable(binder.context, node, binder.typed(node.value))
+    check_ordering_operator(binder.context, node, expr.type)
+    if node.using and expr.known_type.is_text:
+        expr = with_collation(binder.context, expr, "C")
     return SortKey(expr, node.descending, node.descending if node.nulls_first is None else node.nulls_first)
 
 
@@ -100,6 +105,8 @@ def bound_call(
     args = _arguments(inner, node, name)
     order = tuple(sort_key(inner, key) for key in node.order)
     if node.is_distinct:
+        if any(key.using for key in node.order) and args and order[0].expr == with_collation(context, args[0], "C"):
+            args[0] = order[0].expr  # DISTINCT sorts the argument itself.
         _check_distinct(context, node, args, order)
     if node.name in context.aggregates:
         call = _user_defined_call(context, node, context.aggregates[node.name], args)

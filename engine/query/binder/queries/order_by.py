@@ -6,6 +6,7 @@ A key is a position, an output name or an expression. Expressions become hidden 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Const, Expr, Param
@@ -13,6 +14,7 @@ from exdbsql.engine.query.ir.plan import OrderColumn, OutputColumn, rewrite
 from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.ordering_operators import check_ordering_operator
 from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
@@ -30,14 +32,18 @@ class OrderBinder:
         self, order: Sequence[syntax.SortKey], binder: ExpressionBinder, outputs: list[Output]
     ) -> list[OrderColumn]:
         """The keys of a SELECT; expressions that are not in the select list are appended to `outputs`, hidden."""
-        return [_key(item, self.place(item.value, binder, outputs, "ORDER BY"), True) for item in order]
+        keys = []
+        for item in order:
+            place = self.place(item.value, binder, outputs, "ORDER BY")
+            check_ordering_operator(self.context, item, outputs[place].expr.type)
+            keys.append(_key(item, place, True, item.using is not None))
+        return keys
 
     def numbered(self, keys: list[OrderColumn], outputs: Sequence[Output]) -> list[OrderColumn]:
         """The keys with the final nullability of the outputs and without duplicates."""
         out: dict[int, OrderColumn] = {}
-        for k in keys:
-            nullable = outputs[k.index].expr.nullable
-            out.setdefault(k.index, OrderColumn(k.index, k.descending, k.nulls_first, nullable))
+        for key in keys:
+            out.setdefault(key.index, replace(key, nullable=outputs[key.index].expr.nullable))
         return list(out.values())
 
     def over_columns(self, order: Sequence[syntax.SortKey], columns: Sequence[OutputColumn]) -> list[OrderColumn]:
@@ -59,7 +65,8 @@ class OrderBinder:
                     "ORDER BY on a set operation must use the name or position of an output column",
                     sqlstate.FEATURE_NOT_SUPPORTED,
                 )
-            keys.append(_key(item, place, columns[place].nullable))
+            check_ordering_operator(self.context, item, columns[place].type)
+            keys.append(_key(item, place, columns[place].nullable, item.using is not None or node is not item.value))
         return keys
 
     def place(self, node: syntax.Expression, binder: ExpressionBinder, outputs: list[Output], clause: str) -> int:
@@ -117,6 +124,6 @@ def named_output(
     return named[0] if named else None
 
 
-def _key(item: syntax.SortKey, place: int, nullable: bool) -> OrderColumn:
+def _key(item: syntax.SortKey, place: int, nullable: bool, ignores_collation: bool) -> OrderColumn:
     nulls_first = item.descending if item.nulls_first is None else item.nulls_first
-    return OrderColumn(place, item.descending, nulls_first, nullable)
+    return OrderColumn(place, item.descending, nulls_first, nullable, ignores_collation)
