@@ -81,7 +81,7 @@ def dictionary_from_wire(packed: Any) -> Dictionary:
     """The dictionary that `dictionary_to_wire` gave; ProtocolError where `packed` is none."""
     try:
         packed = packed.get("extended", packed)
-        packed = {**packed, **packed.get("newer", {})}
+        packed = {**packed, **packed.get("newer", {}), **packed.get("newest", {})}
         types = {one.name: one for one in map(type_from_wire, packed.get("declared_types", packed["types"]))}
         tables = [table_from_wire(table, types) for table in packed.get("declared_tables", packed["tables"])]
         unenforced = set(packed.get("unenforced", ()))

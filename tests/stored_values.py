@@ -65,6 +65,8 @@ _INPUTS = {
     "tid": st.integers(0, 10**39),
     "inet": _format("{}/{}", st.ip_addresses() | _words("10.0.0.1 10.1.0.0"), _words("0 8 16 32")),
     "aclitem": _words("=r/exdb exdb=a*r/exdb"),
+    "point": _words("(0,0) (-1.5,1e300)"),
+    "box": _words("(0,0),(0,0) (3,4),(-1.5,2)"),
     "pg_lsn": _words("0/0 0/A 1/0 FFFFFFFF/FFFFFFFF"),
     "cidr": _words("10.0.0.0/8 10.0.0.0/16 10.0.0.1/32 ::/0 ::1/128"),
     **dict.fromkeys(("bit", "varbit"), st.text("01", max_size=9)),

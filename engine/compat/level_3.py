@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.access import PREDEFINED_ROLES
 from exdbsql.schema.model.changed_objects import changed_tables
@@ -19,6 +20,7 @@ _TABLE_FORMS: Final[dict[str, Callable[[Table], bool]]] = {
     "the strict_conflicts parameter of a table": lambda table: table.strict_conflicts,
     "the on_error parameter of a table": lambda table: table.on_error != "abort",
     "the counters parameter of a table": lambda table: bool(table.counters),
+    "a virtual generated column": lambda table: any(one.is_virtual for one in table.columns),
     "a bpchar column that keeps its padding": lambda table: any(one.keeps_padding for one in table.columns),
 }
 """The test for each newer form of a table, by its name in messages."""
@@ -39,7 +41,15 @@ def level_4_forms(catalog: PrivateCatalog) -> list[str]:
         forms += [f"the role {name}" for name in roles if name in PREDEFINED_ROLES]
         forms += [_PARTS[part]] if part in _PARTS else []
         forms += [form for one in (texts_of(part, new) if new else ()) for form in _text_forms(one.text)]
-    return forms
+    return forms + _geometry(catalog)
+
+
+def _geometry(catalog: PrivateCatalog) -> list[str]:
+    from exdbsql.engine.compat.level_2.gate import newer_forms  # Only a cluster in an upgrade needs it.
+
+    (folder,) = listing("types", "point")
+    names = {*map("type {}".format, folder.types), *map("function {}".format, folder.functions)}
+    return [form for form in newer_forms(catalog.base, catalog.dictionary) if form in names]
 
 
 def _text_forms(text: str) -> Iterator[str]:

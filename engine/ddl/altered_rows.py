@@ -62,6 +62,7 @@ from exdbsql.schema.changes.composite_changes import drops_attributes
 from exdbsql.schema.changes.relabelling import key_relabelling
 from exdbsql.schema.errors import DataError, DdlNotSupportedError, IntegrityError
 from exdbsql.schema.memory.gc_untracking import untrack_each, untrack_nested
+from exdbsql.schema.model.ddl_actions import SetExpression
 from exdbsql.schema.model.ddl_statements import (
     AlterTable,
     AlterType,
@@ -129,11 +130,12 @@ class Action:
 
     @property
     def retyped_columns(self) -> set[str]:
-        """The columns whose values ALTER COLUMN TYPE computes."""
+        """The columns whose values ALTER COLUMN TYPE or SET EXPRESSION computes."""
         if not isinstance(self.statement, AlterTable) or self.statement.name != self.old.name:
             return set()
         changes = type_changes(self.statement)
         retyped = {one.name for one in changes if one.using or one.type != self.old.column(one.name).type}
+        retyped |= {one.name for one in self.statement.actions if isinstance(one, SetExpression)}
         rekeyed = {
             one.name for one in changes if self.new.column(one.name).key_rule != self.old.column(one.name).key_rule
         }

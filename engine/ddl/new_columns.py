@@ -21,7 +21,7 @@ from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.engine.txn.writes.references import check_parents
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.errors import ConflictError, DdlNotSupportedError
-from exdbsql.schema.model.ddl_actions import AddColumn, AlterAction
+from exdbsql.schema.model.ddl_actions import AddColumn, AlterAction, SetExpression
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
@@ -48,10 +48,10 @@ def volatile_column(statement: DdlStatement, made: Dictionary, new: Table, *, or
 
 
 def computes_values(statement: DdlStatement, before: Dictionary, old: Table) -> bool:
-    """Whether one step of ALTER TABLE computes a column of `old` anew, by USING, as only a transaction can."""
+    """Whether one step of ALTER TABLE computes a column of `old` anew, as only a transaction can."""
     if not isinstance(statement, AlterTable) or statement.name != old.name:
         return False
-    return any(
+    return isinstance(statement.actions[0], SetExpression) or any(
         old.column(action.name).type == action.type or compiler().change_is_volatile(before, old, action.using)
         for action in type_changes(statement)
         if action.using is not None

@@ -22,7 +22,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.plpgsql.nodes import Variable
 from exdbsql.schema.types.domain_types import base_and_domain
-from exdbsql.schema.types.sql_types import INTEGER, JSONB, TEXT, SqlType, record_of
+from exdbsql.schema.types.sql_types import INTEGER, JSONB, SqlType, record_of
 from exdbsql.schema.types.value_size import checked_array
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.record import Record
@@ -136,11 +136,11 @@ def assigned(casts: Casts, txn: Transaction, variable: Variable, old: Any, value
             if has_slice:
                 fail(sqlstate.DATATYPE_MISMATCH, "jsonb subscript does not support slices")
             return assigned_member(old, replaced(None, kind, name, rest), *map(_key, subscripts))
-        if kind.definition is not None and kind.definition.subscripts is not None:
+        if kind.definition is not None and (keyed := kind.definition.subscripts) is not None:
             if has_slice or len(subscripts) > 1:
                 fail(sqlstate.FEATURE_NOT_SUPPORTED, f"{kind.name} allows only one subscript")
-            key = casts.value(txn, subscripts[0].upper, TEXT)
-            return kind.definition.subscripts.assign(old, key, replaced(None, TEXT, name, rest))
+            key = casts.value(txn, subscripts[0].upper, SqlType(keyed.key))
+            return keyed.assign(old, key, replaced(None, SqlType(keyed.element), name, rest))
         if kind.element is None:
             message = f"cannot subscript type {kind.name} because it does not support subscripting"
             fail(sqlstate.DATATYPE_MISMATCH, message)

@@ -7,7 +7,15 @@ from collections.abc import Callable, Iterable
 from typing import Any, cast
 
 from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, AlterAction, DropColumn, SetDefault, SetType
+from exdbsql.schema.model.ddl_actions import (
+    AddColumn,
+    AddConstraint,
+    AlterAction,
+    DropColumn,
+    SetDefault,
+    SetExpression,
+    SetType,
+)
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.policies import Policy
 from exdbsql.schema.model.stored_texts import StoredText, with_texts
@@ -117,6 +125,8 @@ class _Texts:
                 return replace(action, constraint=self.entry("indexes", index))
             case SetDefault(name, default):
                 return replace(action, default=self.text(default, "default", table, name))
+            case SetExpression(name, text):
+                return SetExpression(name, self._rewrite(StoredText(text, "generated", table, name), self._known))
             case SetType(name):
                 return replace(action, using=self.text(action.using, "generated", table, name))
         return action

@@ -68,7 +68,7 @@ def _pass_of(action: actions.AlterAction, read: Collection[str]) -> int:
             return 0
         case actions.SetType():
             return 1
-        case actions.AddColumn():
+        case actions.AddColumn() | actions.SetExpression():
             return 3
         case actions.SetNotNull() | actions.UseIndex() | actions.AddConstraint(UniqueKey() | IndexDef()):
             return 4

@@ -46,6 +46,7 @@ from exdbsql.schema.model.ddl_actions import (
     RenameConstraint,
     RenameTable,
     SetDefault,
+    SetExpression,
     SetFiring,
     SetIdentity,
     SetNotNull,
@@ -331,8 +332,20 @@ def _set_default(dictionary: Dictionary, table: Table, action: SetDefault) -> Di
     return with_table(dictionary, _with_column(table, replace(column, default=default)))
 
 
+def _set_expression(dictionary: Dictionary, table: Table, action: SetExpression) -> Dictionary:
+    column = column_of(table, action.name)
+    if column.generated is None:
+        message = f'column "{action.name}" of relation "{table.name}" is not a generated column'
+        raise ProgrammingError(message, sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE)
+    generated = [one.name for one in table.columns if one.generated is not None]
+    generated_expression(action.expression, table.name, table.column_names, generated)
+    return with_table(dictionary, _with_column(table, replace(column, generated=action.expression)))
+
+
 def _drop_expression(dictionary: Dictionary, table: Table, action: DropExpression) -> Dictionary:
     column = column_of(table, action.name)
+    if column.is_virtual:
+        raise NotSupportedError("ALTER TABLE / DROP EXPRESSION is not supported for virtual generated columns")
     if column.generated is not None:
         return with_table(dictionary, _with_column(table, replace(column, generated=None)))
     if action.if_exists:
@@ -362,6 +375,7 @@ _ACTIONS: dict[type[AlterAction], Callable[..., Dictionary]] = {
     AddConstraint: _add_constraint,
     UseIndex: _use_index,
     AlterConstraint: _alter_constraint,
+    SetExpression: _set_expression,
     DropExpression: _drop_expression,
     DropColumn: _drop_column,
     DropConstraint: _drop_constraint,

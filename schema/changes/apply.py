@@ -43,6 +43,7 @@ from exdbsql.schema.changes.statistics_changes import with_current_statistics
 from exdbsql.schema.changes.table_changes import create_table, drop_tables
 from exdbsql.schema.changes.type_rules import require_independent_domain
 from exdbsql.schema.changes.view_options import set_view_options
+from exdbsql.schema.changes.virtual_columns import check_virtual_columns
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_statements import (
@@ -149,4 +150,5 @@ def _applied(dictionary: Dictionary, stmt: DdlStatement) -> Dictionary:
     made = with_key_rules(dictionary, with_current_statistics(dictionary, made, stmt))
     require_ordinary_parents(dictionary, made)
     require_extensions(dictionary, made)
+    check_virtual_columns(dictionary, made)
     return made

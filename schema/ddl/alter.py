@@ -35,6 +35,7 @@ from exdbsql.schema.model.ddl_actions import (
     RenameConstraint,
     RenameTable,
     SetDefault,
+    SetExpression,
     SetIdentity,
     SetNotNull,
     SetType,
@@ -182,6 +183,9 @@ def _read_alter_column(reader: UtilityReader, table: str) -> AlterAction:
         return SetDefault(name, reader.parsed(skip_to_next_action(reader), default_expression, None))
     if accept_column_setting(reader):
         return StorageSetting(column=name)
+    if reader.accept("set", "expression"):
+        reader.expect("as")
+        return SetExpression(name, reader.parsed(reader.inside_parentheses(), generated_expression, table, None))
     if reader.accept("drop", "expression"):
         return DropExpression(name, read_if_exists(reader))
     return _read_identity_action(reader, name)
@@ -194,8 +198,6 @@ def _read_identity_action(reader: UtilityReader, name: str) -> AlterAction:
         return AddIdentity(name, identity, read_sequence_options(reader, in_parentheses=True))
     if reader.accept("drop", "identity"):
         return DropIdentity(name, read_if_exists(reader))
-    if reader.next_is("set", "expression"):
-        raise reader.unsupported("changing the expression of a generated column")
     if reader.key in ("set", "restart"):
         return SetIdentity(name, *read_identity_changes(reader))
     token = reader.token()

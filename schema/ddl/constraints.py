@@ -186,7 +186,7 @@ def _refuse_second_value(column: Column, draft: TableDraft) -> None:
 
 
 def _read_generated(reader: UtilityReader, draft: TableDraft) -> None:
-    """What follows GENERATED: an expression that is STORED, or IDENTITY with options of its sequence."""
+    """What follows GENERATED: an expression that is STORED or VIRTUAL, or IDENTITY with options of its sequence."""
     column = draft.columns[-1]
     identity = read_identity_kind(reader)
     reader.expect("as")
@@ -202,8 +202,8 @@ def _read_generated(reader: UtilityReader, draft: TableDraft) -> None:
     if identity is not Identity.ALWAYS:
         raise reader.error(expected="IDENTITY")
     draft.generated.append((column.name, reader.inside_parentheses()))
-    draft.columns[-1] = replace(column, generated="")  # the text comes once all columns are known
-    reader.expect("stored")
+    is_virtual = reader.accept("virtual") or not reader.accept("stored")
+    draft.columns[-1] = replace(column, generated="", is_virtual=is_virtual)  # The text needs all columns.
 
 
 def _once(

@@ -32,6 +32,7 @@ class Manifest:
         scalar_method: the index method of all its operator classes, if they are the defaults for core types.
         refused: the names of functions that PostgreSQL's version has and this one lacks. A call raises 0A000.
         oid_count: the number of OIDs that are reserved for its routines and operators.
+        needs_typed_operand: its operators are candidates only if an operand has one of its types.
     """
 
     package: str
@@ -48,6 +49,7 @@ class Manifest:
     overloaded: tuple[str, ...] = ()
     refused: tuple[str, ...] = ()
     oid_count: int = 300
+    needs_typed_operand: bool = False
 
     def load(self, module: str, attribute: str) -> Any:
         """Return an attribute of one of the folder's modules, or None if the folder has no such module."""

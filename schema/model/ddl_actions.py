@@ -53,6 +53,14 @@ class AlterConstraint:
 
 
 @lazy_dataclass(frozen=True)
+class SetExpression:
+    """``ALTER COLUMN ... SET EXPRESSION``. It computes all values of a generated column again."""
+
+    name: str
+    expression: str
+
+
+@lazy_dataclass(frozen=True)
 class DropExpression:
     """``ALTER COLUMN ... DROP EXPRESSION``. The column keeps its values."""
 
@@ -244,6 +252,7 @@ AlterAction: TypeAlias = (
     | AddConstraint
     | UseIndex
     | AlterConstraint
+    | SetExpression
     | DropExpression
     | DropConstraint
     | RenameTable

@@ -141,7 +141,7 @@ def _key(key: UniqueKey | None) -> str:
 
 def _describe(column: Column) -> str:
     default = f" default {column.default}" if column.default is not None else ""
-    generated = f" generated always as ({column.generated}) stored" if column.generated is not None else ""
+    generated = f" generated always as ({column.generated}) {column.generation_kind}" if column.generated else ""
     identity = f" generated {column.identity.value.lower()} as identity" if column.identity else ""
     declared = str(column.domain or column.type) + (f' collate "{column.collation}"' if column.collation else "")
     return f"{declared}{default}{generated}{identity}{' not null' if column.not_null else ''}"

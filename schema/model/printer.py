@@ -292,7 +292,7 @@ def column_sql(column: Column, table: Table, sequence: Sequence | None) -> str:
     if column.default is not None:
         parts.append(f"DEFAULT {column.default}")
     if column.generated is not None:
-        parts.append(f"GENERATED ALWAYS AS ({column.generated}) STORED")
+        parts.append(f"GENERATED ALWAYS AS ({column.generated}) {column.generation_kind.upper()}")
     if column.identity is not None:
         parts.append(_identity_sql(column, table, sequence))
     elif column.not_null and not in_primary_key:

@@ -7,7 +7,7 @@ from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.lexer.tokens import TokenKind, tokenize
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.types.identifier_types import OID_ALIASES
-from exdbsql.schema.types.type_names import is_built_in, unreserved_folder
+from exdbsql.schema.types.type_names import SHARED_TYPE_NAME, is_built_in, unreserved_folder
 
 SIMPLE_RANGES: Final = ("anyrange", "anymultirange")
 COMPATIBLE_RANGES: Final = ("anycompatiblerange", "anycompatiblemultirange")
@@ -21,9 +21,8 @@ UNRESERVED_TYPES: Final = (*PSEUDO_TYPES, "refcursor", *OID_ALIASES)
 
 def user_type_text(stored: str) -> str:
     """The text for a user-defined type, or for the row type of a relation."""
-    return (
-        "public." if is_built_in(stored) or stored in UNRESERVED_TYPES or unreserved_folder(stored) else ""
-    ) + quote_name(stored)
+    is_taken = is_built_in(stored) or stored in UNRESERVED_TYPES or unreserved_folder(stored)
+    return ("public." if is_taken and stored != SHARED_TYPE_NAME else "") + quote_name(stored)
 
 
 @text_cache(1024)

@@ -1,7 +1,7 @@
 """Resolves the names that a session writes to stored names (:mod:`exdbsql.schema.lexer.stored_names`), and back."""
 
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from functools import cached_property
 from typing import Final, NamedTuple
@@ -37,7 +37,7 @@ from exdbsql.schema.model.row_types import relation_of, row_type, row_type_name,
 from exdbsql.schema.types.composite_types import composite_type
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.standard_domains import standard_domain
-from exdbsql.schema.types.type_names import TypeScope, unreserved_folder
+from exdbsql.schema.types.type_names import SHARED_TYPE_NAME, TypeScope, unreserved_folder
 
 _QUOTED_STORED: Final = re.compile("""'"(\x01(?:[^"]|"")*)"'|(?:public\\.)?"(\x01(?:[^"]|"")*)\"""")
 """A stored name inside a string, as nextval takes it, or as an identifier."""
@@ -146,7 +146,8 @@ class Names:
     def qualifier(self, folder: Manifest, name: str) -> str:
         """The schema and the dot that a member of a folder needs under this path, if any."""
         known, schema = self.dictionary, self.extensions.get(folder.name, "pg_catalog")
-        holders = (known.types, known.routines, known.tables) if folder.version else (known.types,)
+        holders: list[Container[str]] = [known.types, known.routines, known.tables] if folder.version else [known.types]
+        holders += (known.tables, known.views) if name == SHARED_TYPE_NAME else ()
         is_hidden = any(one in holder for one in self.candidates((name,)) for holder in holders)
         return "" if self.reaches(folder, None) and not is_hidden else f"{quote_name(schema)}."
 

@@ -60,6 +60,7 @@ class Column:
         collation: None for the default collation.
         key_rule: the rule of `collation` if that is nondeterministic, or else `PADDING_RULE` if the column
             `keeps_padding`. The dictionary sets it.
+        is_virtual: a generated column is declared without STORED. Rows hold its values all the same.
     """
 
     name: str
@@ -71,6 +72,12 @@ class Column:
     domain: Domain | None = None
     collation: str | None = None
     key_rule: str | None = field(default=None, kw_only=True)
+    is_virtual: bool = field(default=False, kw_only=True)
+
+    @property
+    def generation_kind(self) -> str:
+        """``stored`` or ``virtual``; empty unless the column is generated."""
+        return "" if self.generated is None else "virtual" if self.is_virtual else "stored"
 
     @property
     def keeps_padding(self) -> bool:

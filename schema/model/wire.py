@@ -277,13 +277,14 @@ def _key_from_wire(packed: Any) -> UniqueKey:
 
 
 def column_to_wire(column: Column) -> list[Any]:
-    """name, type, NOT NULL, default, generation expression, identity; the collation if there is one."""
+    """name, type, NOT NULL, default, generation expression (in a list if virtual), identity; any collation."""
     identity = column.identity.value if column.identity else None
     to_wire = column_type_to_wire if _has_structure(column.type) or column.keeps_padding else stored_type_sql
     declared = to_wire(column.domain or column.type)
     if column.domain is None and (column.type.element or column.type).is_oid_alias:
         declared = f"pg_catalog.{declared}"  # A user-defined type may have the name.
-    packed = [column.name, declared, column.not_null, column.default, column.generated]
+    generated = [column.generated] if column.is_virtual else column.generated
+    packed = [column.name, declared, column.not_null, column.default, generated]
     return [*packed, identity, *filter(None, [column.collation, column.collation and column.key_rule])]
 
 
@@ -302,7 +303,8 @@ def _column_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Column:
         key_rule=_text(collation[1]) if collation[1:] else PADDING_RULE if keeps_padding else None,
         not_null=bool(not_null),
         default=_or_none(default),
-        generated=_or_none(generated),
+        is_virtual=(is_virtual := isinstance(generated, list | tuple)),
+        generated=_text(*generated) if is_virtual else _or_none(generated),
         identity=None if identity is None else Identity(identity),
     )
 

@@ -173,7 +173,7 @@ def _read_symbol(reader: Reader) -> str:
     if (
         op in ("?", "@", "^")
         and reader.is_adjacent()
-        and op + reader.tokens[reader.at].value in ("?|", "?&", "@?", "?@", "?~", "?@>", "?<@", "^?")
+        and op + reader.tokens[reader.at].value in ("?|", "?-", "?#", "?&", "@?", "?@", "?~", "?@>", "?<@", "^?")
     ):
         return op + reader.take().value
     return _SPELLINGS.get(op, op)

@@ -77,6 +77,8 @@ PLAIN_FORMS: Final = 0
 BASIC_FORMS: Final = 1
 """A client that reads records, and the typed values of `_BASIC_TYPES`."""
 ALL_FORMS: Final = 2
+_TEXT_TYPES: Final = ("point", "box")
+"""Every client gets their text. The driver returns that anyway, and not every driver knows them."""
 _BASIC_TYPES: Final = frozenset(
     {
         *("bit", "bit varying", "citext", "hstore", "time with time zone", "halfvec", "sparsevec", "vector"),
@@ -264,8 +266,8 @@ def _extend_for_client(forms: int, value: object) -> Any:
         nested: Any = value
         parts = nested.elements if kind is Array else [nested.names, nested.values]
         return _extension(ARRAY if kind is Array else RECORD, pack_for_client(parts, forms))
-    if forms == BASIC_FORMS and isinstance(value, TypedValue) and value.type_name not in _BASIC_TYPES:
-        return str(value)
+    if isinstance(value, TypedValue) and value.type_name not in _BASIC_TYPES:
+        return str(value) if forms == BASIC_FORMS or value.type_name in _TEXT_TYPES else _extend(value)
     return _extend(value)
 
 

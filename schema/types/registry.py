@@ -64,15 +64,18 @@ class LengthModifier(NamedTuple):
 
 
 class Subscripts(NamedTuple):
-    """``value[key]`` for a type that maps texts to texts.
+    """``value[key]`` for a type that is no array.
 
     Attributes:
         get: takes a value and a key, which are not NULL.
-        assign: takes the old value, the key and the new text, which may all be NULL, and returns the new value.
+        assign: takes the old value, the key and the new element, which may all be NULL, and returns the new value.
+        key, element: the names of their types.
     """
 
-    get: Callable[[Any, str], str | None]
-    assign: Callable[[Any, str | None, str | None], Any]
+    get: Callable[[Any, Any], Any]
+    assign: Callable[[Any, Any, Any], Any]
+    key: str = "text"
+    element: str = "text"
 
 
 class ArrowForm(NamedTuple):
@@ -111,6 +114,7 @@ class TypeDefinition:
         accepts: the Python classes of parameters that `coerce` converts where the context asks for this type.
         arrow: None if Arrow gets the text.
         subtype: the name of the type of a range's bounds, or of a multirange's ranges.
+        delimiter: ``typdelim``, which separates the elements in the text of an array.
     """
 
     name: str
@@ -134,6 +138,7 @@ class TypeDefinition:
     arrow: ArrowForm | None = None
     subtype: str | None = None
     subscripts: Subscripts | None = None
+    delimiter: str = ","
 
     @property
     def is_pseudo(self) -> bool:

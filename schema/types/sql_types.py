@@ -264,6 +264,11 @@ class SqlType:
         return inner.subtype or inner
 
     @property
+    def is_geometric(self) -> bool:
+        """Whether its values are or contain points or boxes."""
+        return not self.has_order and any(t.definition and t.definition.layout[0] == "G" for t in self.scalar_types)
+
+    @property
     def has_order(self) -> bool:
         """Whether values can be compared, as keys, sorting and grouping require. json cannot."""
         if self.attributes is not None:
@@ -321,7 +326,10 @@ def _conversions(t: SqlType) -> Conversions:
         element = Conversions(t.element.exact, t.element._guard, t.element.coerce, t.element.parse, t.element.format)
         takes_lists = t.element.definition is not None and list in t.element.definition.accepts
         return array_types.array_conversions(
-            t.name, element, lists_are_elements=t.element.is_json or t.element.is_record or takes_lists
+            t.name,
+            element,
+            lists_are_elements=t.element.is_json or t.element.is_record or takes_lists,
+            delimiter=t.element.definition.delimiter if t.element.definition else ",",
         )
     if t.labels is not None:
         return enum_types.enum_conversions(t.name, t.labels)

@@ -3,6 +3,9 @@
 from dataclasses import dataclass
 from typing import Any
 
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.sqlstate import UNDEFINED_FUNCTION
+
 
 class TypedValue:
     """An immutable value that knows its type. Its ``==``, ``hash`` and ``<`` follow SQL, and `str` gives its text form.
@@ -41,8 +44,20 @@ class TypedValue:
         return str(self)
 
 
+class Unordered(TypedValue):
+    """A value of a type without an order. The binder cannot refuse every sort, such as that of anonymous rows."""
+
+    __slots__ = ()
+
+    def __lt__(self, other: object) -> bool:
+        message = f"could not identify a comparison function for type {self.type_name}"
+        raise ProgrammingError(message, sqlstate=UNDEFINED_FUNCTION)
+
+    __le__ = __lt__
+
+
 @dataclass(frozen=True, slots=True)
-class CanonicalText(TypedValue):
+class CanonicalText(Unordered):
     """A value of a type without an order, which is fully described by its text."""
 
     name: str

@@ -68,7 +68,7 @@ or  TABLE name""",
         """CREATE [REPLICATED | DISTRIBUTED | LOCAL | TEMPORARY] TABLE [IF NOT EXISTS] name (
     column type [NOT NULL] [DEFAULT expression] [PRIMARY KEY] [UNIQUE] [CHECK (condition)]
         [REFERENCES table (column) [ON {DELETE | UPDATE} {CASCADE | RESTRICT | SET NULL | SET DEFAULT}]]
-        [GENERATED {ALWAYS | BY DEFAULT} AS IDENTITY | GENERATED ALWAYS AS (expression) STORED], ...
+        [GENERATED {ALWAYS | BY DEFAULT} AS IDENTITY | GENERATED ALWAYS AS (expression) [STORED | VIRTUAL]], ...
     [, [CONSTRAINT name] {PRIMARY KEY (column, ...) | UNIQUE (column, ...) | CHECK (condition)
         | FOREIGN KEY (column, ...) REFERENCES table (column, ...)} [DEFERRABLE [INITIALLY DEFERRED]]] )
     [ON COMMIT {PRESERVE ROWS | DELETE ROWS | DROP}]

@@ -138,3 +138,12 @@ def test_each_node_reports_its_position_and_the_replicated_rows(program, urls, p
             pg_stat_get_tuples_inserted('counted'::regclass) FROM pg_control_system()"""
     assert [program("psql", "-At", url, stdin=query) for url in urls] == [f"t|t|{port}|t|t|2\n" for port in ports]
     program("psql", urls[0], stdin="DROP TABLE counted")
+
+
+def test_a_dump_has_virtual_columns_points_and_boxes(program, ours, theirs):
+    script = """CREATE TABLE place (at point DEFAULT '1,2', parts box[], x float8 GENERATED ALWAYS AS (at[0] * 2));
+        CREATE INDEX ON place USING gist (at); INSERT INTO place (parts) VALUES ('{0,0,1,1;2,2,3,3}');"""
+    program("psql", ours, stdin=script)
+    program("psql", theirs, stdin=program("pg_dump", "--no-owner", "--table=place", ours))
+    shown = "TABLE place;\n\\d place"
+    assert program("psql", ours, stdin=shown) == program("psql", theirs, stdin=shown)

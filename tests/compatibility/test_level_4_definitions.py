@@ -12,6 +12,11 @@ NEWER = (
     "CREATE VIEW namesakes AS SELECT s.t.n FROM public.t JOIN s.t ON true",
     "CREATE VIEW sorted AS SELECT n::text FROM t ORDER BY 1 USING ~<~",
     "CREATE PUBLICATION p FOR TABLE t",
+    "CREATE TABLE doubled (a int, b int GENERATED ALWAYS AS (a * 2))",
+    "CREATE TABLE place (at point[])",
+    "CREATE DOMAIN region AS box",
+    "CREATE VIEW measured AS SELECT area('1,1,0,0')",
+    "CREATE FUNCTION first_of(p point) RETURNS float8 LANGUAGE sql AS 'SELECT p[0]'",
     "CREATE VIEW listed AS SELECT relid FROM pg_get_publication_tables('p')",
 )
 FULL, IDENTITY = "ALTER TABLE t REPLICA IDENTITY FULL", "SELECT relreplident FROM pg_class WHERE oid = 't'::regclass"
@@ -37,6 +42,9 @@ def test_they_are_refused_beside_the_release_and_work_after_the_upgrade(tmp_path
                 run(0, statement)
         assert run(2, "TABLE v UNION TABLE nested") == [(1,)]
         assert run(0, FULL, IDENTITY) == [("d",)]
+        run(0, "CREATE TABLE g (a int, b int GENERATED ALWAYS AS (a) STORED)", "INSERT INTO g VALUES (1)")
+        run(0, "ALTER TABLE g ALTER b SET EXPRESSION AS (-a), ADD at timestamp DEFAULT 'now()'")
+        assert run(2, "INSERT INTO g VALUES (2)", "SELECT sum(b), count(DISTINCT at) FROM g") == [(-3, 1)]
         cluster.upgrade(2)
         assert run(0, FULL, IDENTITY) == [("d",)]
         run(0, "ALTER CLUSTER UPGRADE", *NEWER, FULL)

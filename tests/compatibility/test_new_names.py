@@ -82,6 +82,18 @@ def test_stored_objects_keep_names_that_are_now_types(tmp_path):
             assert connection.execute("SELECT v::text, e::text FROM more").fetchall() == [("up", "[1]")]
 
 
+@pytest.mark.slow
+def test_a_stored_table_keeps_the_name_box(tmp_path):
+    schema = """CREATE TABLE box (w int); CREATE FUNCTION area(b box) RETURNS int RETURN b.w;
+        CREATE TABLE shelf (b box DEFAULT '(2)'::box); INSERT INTO shelf DEFAULT VALUES;
+        CREATE VIEW v AS SELECT area(b) + area('(1)'::box) AS total FROM shelf;"""
+    released.run(STORE, tmp_path, schema, commit=released.LEVEL_3_COMMIT)
+    for source in ("log", "checkpoint"):
+        with exdbsql.connect(tmp_path / source) as connection:
+            connection.execute("CREATE OR REPLACE FUNCTION area(b box) RETURNS int RETURN -b.w")
+            assert connection.execute("SELECT total, area('2,2,0,0'::pg_catalog.box) FROM v").fetchall() == [(-3, 4)]
+
+
 def test_such_names_replay():
     database = Database(Dictionary())
     for text in SCHEMA.split(";")[:-2]:

@@ -23,7 +23,8 @@ from exdbsql.schema.types.type_names import unreserved_folder
 def dictionary_for_client(dictionary: Dictionary) -> dict[str, Any]:
     """The wire form for any client. What a client of level 2 cannot read goes under a key that it ignores."""
     packed, newer = _for_level_1(dictionary), {}
-    if any(value_forms((*dictionary.types.values(), *dictionary.tables.values(), *dictionary.indexes.values()))):
+    forms = set(value_forms((*dictionary.types.values(), *dictionary.tables.values(), *dictionary.indexes.values())))
+    if forms:
         newer = {key: packed.pop(key) for key in list(packed) if key.startswith("declared_")}
     if any(any(unknown_fields(view)) for view in dictionary.views.values()):
         newer["views"], packed["views"] = packed["views"], [view[:3] for view in packed["views"]]
@@ -32,7 +33,8 @@ def dictionary_for_client(dictionary: Dictionary) -> dict[str, Any]:
         if any(is_newer):
             newer[part] = packed[part]
             packed[part] = [group for group, hides in zip(newer[part], is_newer, strict=True) if not hides]
-    return {**packed, "newer": newer} if newer else packed
+    key = "newest" if forms & {"Column.is_virtual", "type point", "type box"} else "newer"  # Level 3 reads "newer".
+    return {**packed, key: newer} if newer else packed
 
 
 def _for_level_1(dictionary: Dictionary) -> dict[str, Any]:
@@ -82,7 +84,7 @@ def _simple_table(table: Table) -> Table:
     )
     return replace(
         table,
-        columns=columns,
+        columns=tuple(replace(one, is_virtual=False) for one in columns),
         storage="auto",
         on_conflict=NO_POLICY,
         strict_conflicts=False,

@@ -25,6 +25,7 @@ from exdbsql.schema.types.sql_types import SqlType
 _DESCRIPTIONS: Final = {
     "Call.database": "a function name with a database",
     "Call.json": "SQL/JSON",
+    "Column.is_virtual": "a virtual generated column",
     "Routine.operation": "a user-defined operator",
     "Table.on_conflict": "the on_conflict parameter of a table",
     "Table.partition_key": "a partitioned table",

@@ -36,7 +36,7 @@ def _with_array(t: TypeDefinition, **more: Any) -> list[dict[str, Any]]:
     base = row(
         oid=t.oid, typname=t.short_name, typnamespace=11, typowner=oids.OWNER, typlen=t.length,
         typbyval=t.length in (1, 2, 4, 8), typtype="m" if is_multirange else _TYPE_KINDS.get(category, "b"), typcategory=category,
-        typispreferred=t.is_preferred, typisdefined=True, typdelim=",", typelem=t.element_oid, typarray=t.array_oid,
+        typispreferred=t.is_preferred, typisdefined=True, typdelim=t.delimiter, typelem=t.element_oid, typarray=t.array_oid,
         typalign=align, typstorage=storage, typtypmod=-1, typcollation=t.collation_oid,
         **{column: t.io_function(suffix) for column, suffix in _IO_COLUMNS.items()},
     ) | more  # fmt: skip

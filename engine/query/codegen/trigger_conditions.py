@@ -14,10 +14,11 @@ from exdbsql.engine.txn.triggers.relations import CompiledTrigger, RelationTrigg
 def compile_triggers(bound: BoundTriggers, catalog: Catalog) -> RelationTriggers:
     """The triggers of a relation, one for each event. Their functions are compiled when they first fire."""
     triggers: list[CompiledTrigger] = []
+    virtual = frozenset(at for at, column in enumerate(bound.table.columns) if column.is_virtual)
     for trigger, condition in bound.triggers:
         test = None if condition is None else _condition_function(condition, catalog)
         calls = (TriggerCall(trigger, event, bound.row_type).bound_in(catalog.dictionary) for event in trigger.events)
-        triggers += [CompiledTrigger(call, test) for call in calls]
+        triggers += [CompiledTrigger(call, test, virtual) for call in calls]
     return RelationTriggers(bound.table, tuple(triggers), bound.generated_from)
 
 

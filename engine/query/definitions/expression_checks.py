@@ -46,6 +46,7 @@ from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.table import Check, IndexDef, Table
 from exdbsql.schema.sqlstate import INVALID_OBJECT_DEFINITION
 from exdbsql.schema.types.domain_types import Domain, base_and_domain
+from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.pseudo_types import POLYMORPHIC
 from exdbsql.schema.values.session_zone import in_utc
 from exdbsql.schema.versioning.overrides import overridable
@@ -119,11 +120,21 @@ def _check_table(table: Table, checked: Table | None, dictionary: Dictionary) ->
                 _, _, value = stored_expression(column.generated, dictionary, table, _ROW, "GENERATED")
                 _require_immutable(value, column.generated, "GENERATED")
                 bound_generated(dictionary, table, position, _ROW)
+                if column.is_virtual:
+                    _require_built_in(value)
     known = set() if checked is None else {check.expression for check in checked.checks}
     for check in table.checks:
         if check.expression not in known:
             with _placed(check.expression):
                 bound_check(dictionary, table, check.expression)
+
+
+def _require_built_in(value: Expr) -> None:
+    if any(called_routines(value)):
+        raise NotSupportedError("generation expression uses user-defined function", hint="Declare the column STORED.")
+    types = (part.type for part in walk(value) if isinstance(part, Expr) and part.type is not None)
+    if any(is_user_defined(one.element or one) for one in types):
+        raise NotSupportedError("generation expression uses user-defined type", hint="Declare the column STORED.")
 
 
 def _check_index(index: IndexDef, dictionary: Dictionary) -> None:

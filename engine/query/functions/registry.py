@@ -200,6 +200,7 @@ class Registry(Entries):
         found: list[Function] = getattr(self, table).get(name, [])
         for folder in listing("operators" if table == "operators" else "functions", name):
             is_available = installed is not None and (folder.version is None or folder.name in installed)
+            is_available &= not (table == "operators" and folder.needs_typed_operand)
             if is_available or folder in map(folder_of, types):
                 found = found + getattr(self.of(folder), table).get(name, [])
                 for kind in dict.fromkeys(

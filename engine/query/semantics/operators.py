@@ -1,6 +1,6 @@
 """Operand and result types of arithmetic, comparison, concatenation and casts."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -204,9 +204,16 @@ def sortable(context: StatementContext, node: syntax.Node | None, expr: Expr) ->
             node,
             f"could not identify an equality operator for type {expr.type}",
             sqlstate.UNDEFINED_FUNCTION,
-            "cast it to jsonb",
+            "cast it to jsonb" if (expr.type.element or expr.type).is_json else None,
         )
     return expr
+
+
+def check_keys(context: StatementContext, node: syntax.Node, types: Iterable[SqlType | None]) -> None:
+    """Like `sortable`, for ORDER BY, DISTINCT and set operations. Unlike PostgreSQL's, these accept json."""
+    for kind in types:
+        if kind is not None and kind.is_geometric:
+            sortable(context, node, Const(kind, True, None))
 
 
 def _operand_like(context: StatementContext, unknown: Expr, other: SqlType, op: str) -> Expr:
@@ -340,7 +347,10 @@ def check_similar(context: StatementContext, node: syntax.Node, left: SqlType, r
 
 
 def comparison(context: StatementContext, node: syntax.Node, op: str, left: Expr, right: Expr) -> Expr:
-    """``left op right``."""
+    """``left op right``. A geometric type has ordinary operators with these symbols, and no order."""
+    kind = left.type or right.type
+    if kind and kind.is_geometric and (own := find_operator(context, node, SQL_NAMES.get(op, op), left, right)):
+        return own
     left, right = comparable(context, node, op, left, right)
     return Compare(BOOLEAN, left.nullable or right.nullable, op, left, right)
 

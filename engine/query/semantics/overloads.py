@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
-from exdbsql.engine.query.functions.conversions import can_convert_implicitly
+from exdbsql.engine.query.functions.conversions import can_convert_implicitly, is_same_type
 from exdbsql.engine.query.semantics.partition_rows import is_partition_row
 from exdbsql.engine.query.semantics.polymorphism import element_of, polymorphism
 from exdbsql.schema.model.dictionary import Dictionary
@@ -67,7 +67,7 @@ def candidate(
 def best(dictionary: Dictionary, candidates: Sequence[Candidate], given: Types) -> list[Candidate]:
     """The best candidates for arguments of these types (None: unknown). Several mean that the call is ambiguous."""
     found = [one for one in candidates if not any(_hides(other, one) for other in candidates)]
-    exact = [one for one in found if all(t and t.name == kind.name for t, kind in zip(given, one.types, strict=True))]
+    exact = [one for one in found if all(t and is_same_type(t, kind) for t, kind in zip(given, one.types, strict=True))]
     if exact:
         return exact
     types = [t and base_and_domain(t)[0] for t in given]

@@ -21,10 +21,14 @@ _FOREIGN_KEYS: Final = "RI_ConstraintTrigger"
 
 @lazy_dataclass(frozen=True, eq=False)
 class CompiledTrigger:
-    """A trigger for one event. ``condition(txn, old, new)`` is its WHEN clause."""
+    """A trigger for one event. ``condition(txn, old, new)`` is its WHEN clause.
+
+    As in PostgreSQL, its routine sees NULL at the positions of the `virtual` columns.
+    """
 
     call: TriggerCall
     condition: Callable[["Transaction", Row | None, Row | None], bool] | None
+    virtual: frozenset[int] = frozenset()
 
     @property
     def is_early(self) -> bool:
@@ -42,7 +46,11 @@ class CompiledTrigger:
             return built_in_function(self.call)
         host = txn.given_values.host
         assert host is not None, "only sessions run statements with triggers"
-        return host.trigger(self.call, transition_tables)
+        run = host.trigger(self.call, transition_tables)
+        return (lambda txn, old, new: run(txn, self._visible(old), self._visible(new))) if self.virtual else run
+
+    def _visible(self, row: Row | None) -> Row | None:
+        return row and tuple(None if at in self.virtual else value for at, value in enumerate(row))
 
 
 class EventTriggers:

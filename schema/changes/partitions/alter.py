@@ -75,7 +75,7 @@ def _inherited(
             yield from _additions(old, new, partition)
         case actions.RenameColumn() | actions.SetType():
             yield action
-        case actions.SetDefault() | actions.SetNotNull() | actions.DropExpression():
+        case actions.SetDefault() | actions.SetNotNull() | actions.DropExpression() | actions.SetExpression():
             yield action
         case actions.DropConstraint(name) | actions.ValidateConstraint(name) | actions.AlterConstraint(name):
             if name in old.constraint_names and (copy := _constraint_copy(old, partition, name)):

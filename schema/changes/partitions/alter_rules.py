@@ -24,7 +24,7 @@ def check_on_partition(parent: Table, table: Table, action: actions.AlterAction)
             raise _invalid(f'cannot drop inherited column "{name}"')
         case actions.RenameColumn(name) if table.has_column(name):
             raise _invalid(f'cannot rename inherited column "{name}"')
-        case actions.SetType(name) if table.has_column(name):
+        case actions.SetType(name) | actions.SetExpression(name) if table.has_column(name):
             raise _invalid(f'cannot alter inherited column "{name}"')
         case actions.DropExpression(name) if table.has_column(name):
             raise _invalid("cannot drop generation expression from inherited column")
@@ -81,6 +81,8 @@ def _problem_of_only(table: Table, partition: Table, action: actions.AlterAction
             problem = f'inherited column "{name}" must be renamed in child tables too'
         case actions.SetType(name):
             problem = f'type of inherited column "{name}" must be changed in child tables too'
+        case actions.SetExpression():
+            problem = "generation expression must be changed in child tables too"
         case actions.DropExpression():
             raise NotSupportedError("ALTER TABLE / DROP EXPRESSION must be applied to child tables too")
         case actions.SetNotNull(name, not_null) if name in nullable or not not_null:

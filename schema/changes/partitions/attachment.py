@@ -141,6 +141,7 @@ def _check_column(dictionary: Dictionary, table: Table, own: Column, wanted: Col
         (wanted.not_null and not own.not_null, "must be marked NOT NULL"),
         (wanted.generated and not own.generated, "must be a generated column"),
         (own.generated and not wanted.generated, "must not be a generated column"),
+        (own.is_virtual != wanted.is_virtual, f"must be a {wanted.generation_kind} generated column"),
         (
             own.generated and wanted.generated and not is_same(own.generated, wanted.generated, table, dictionary),
             "has a conflicting generation expression",

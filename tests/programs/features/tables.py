@@ -129,6 +129,30 @@ def alter_table(g):
     return f"ALTER TABLE {table} {listed(action(g, table) for action in actions)}"
 
 
+@feature(0.4)
+def points_and_boxes(g):
+    """Other features compare and sort every column, so this one drops its own."""
+    table, name = g.table(), g.name("c")
+    number, kind = g.column(table, values.INTEGERS), g.choice(["point", "box"])
+    yield f"ALTER TABLE {table} ADD {name} {kind} DEFAULT point(1, 2)"
+    yield f"CREATE INDEX {g.name('i')} ON {table} USING {g.choice(['gist', 'spgist'])} ({name})"
+    yield f"UPDATE {table} SET {name} = {name} * point({number} % 7, 1){g.where(table)}"
+    yield f"SELECT {name}::text, {name} <-> point(0, 0) FROM {table} WHERE {name} <@ box '-2,0,3,{g.randrange(12)}'"
+    yield f"ALTER TABLE {table} DROP {name}"
+
+
+@feature(0.4)
+def virtual_column(g):
+    g.lookup("SELECT 1 WHERE current_setting('server_version_num')::int >= 180000")
+    table, name = g.table(), g.name("c")
+    number = g.column(table, values.INTEGERS)
+    yield f"ALTER TABLE {table} ADD {name} numeric GENERATED ALWAYS AS ({number} * 2.0)"
+    yield insert(g, table)
+    if g.chance(0.5):
+        g.lookup(f"SELECT 1 FROM pg_class WHERE oid = '{table}'::regclass AND relchecks = 0")
+        yield f"ALTER TABLE {table} ALTER {name} SET EXPRESSION AS ({number} - 0.5)"
+
+
 @feature(0.5)
 def alter_enum(g):
     if g.chance(0.7):

@@ -171,7 +171,7 @@ def test_views_hold_what_they_read(made: Dictionary) -> None:
     [
         ("alter table t add unique (a) ^not valid", "0A000"),
         ("alter table t ^owner to me", "0A000"),
-        ("alter table t alter a ^set expression", "0A000"),
+        ("alter table t alter a set expression ^(1)", "42601"),
         ("alter table t ^enable rule r", "0A000"),
         ("alter table t alter a type ^nope", "42704"),
         ("alter table t alter a set default ^b", "0A000"),

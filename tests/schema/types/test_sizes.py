@@ -35,6 +35,8 @@ SAMPLES = {
     "hstore": ["a=>b", ",".join(f"{word}=>{word}" for word in WORDS)],
     "int8multirange": ["{}", "{" + ",".join(f"[{at}000,{at}500)" for at in range(1, 50)) + "}"],
     "interval": ["1000 days 04:05:06"],
+    "point": ["(1.5,2)"],
+    "box": ["(3,4),(1,2)"],
     "jsonpath": ["$", "$." + "x" * 3000],
     "numrange": ["empty", f"[1,{'9' * 4000}]"],
     "sparsevec": ["{}/5", "{" + ",".join(f"{at}:1" for at in range(1, 500)) + "}/999"],

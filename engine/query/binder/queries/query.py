@@ -110,6 +110,7 @@ class QueryBinder:
             _, target = unify_alternatives(self.context, node, stand_ins, node.op)
             columns.append(OutputColumn(a.name, target, a.nullable or b.nullable))
         types = [c.type for c in columns]
+        operators.check_keys(self.context, node, () if node.op == "UNION" and node.is_all else types)
         left, right = convert_outputs(self.context, left, types), convert_outputs(self.context, right, types)
         return SetOperation(node.op, node.is_all, left, right, tuple(columns))
 

@@ -143,8 +143,10 @@ class SelectBinder:
     ) -> Plan:
         """The output rows after DISTINCT and ORDER BY. Rows beyond `limits` may be missing."""
         if self._node.is_distinct and not distinct_on:
+            operators.check_keys(self._context, self._node, (output.expr.type for output in outputs))
             return _in_order(Distinct(_project(plan, outputs, sets)), order, ())
         keys = list(dict.fromkeys((*(key.index for key in order), *distinct_on)))
+        operators.check_keys(self._context, self._node, (outputs[at].expr.type for at in keys))
         if sets.used_in([outputs[at].expr for at in keys]):
             plan = _expanded(plan, [o for at, o in enumerate(outputs) if at in keys or sets.used_in([o.expr])], sets)
         if not order or not has_late_outputs(outputs, keys, sets):

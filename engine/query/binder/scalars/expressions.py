@@ -267,6 +267,8 @@ class ExpressionBinder:
             _, target = operators.unify(self.context, node, [arg, *bound_items], "IN")
             arg = operators.resolved(self.context, node, arg, target or TEXT, COMPARE)
         items = self.of_common_type(node, arg, bound_items)
+        if arg.known_type.is_geometric:
+            return self._in_by_comparisons(node, arg, items)
         pairs = [
             operators.comparable(self.context, place, "=", arg, item)
             for place, item in zip(node.items, items, strict=True)

@@ -118,7 +118,7 @@ def _of_array(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, ite
     element = items.known_type.element
     if element is None:
         raise context.error(node.right, "op ANY/ALL (array) requires array on right side", sqlstate.WRONG_OBJECT_TYPE)
-    if op is None:
+    if op is None or element.is_geometric:
         return _of_elements(binder, node, left, items)
     if left.type is None:
         left = operators.resolved(context, node, left, element, COMPARE)

@@ -1,0 +1,46 @@
+"""Indexes and limits of point and box. transcripts/geometry.jsonl compares their operators with PostgreSQL's."""
+
+import random
+
+import pytest
+
+import exdbsql
+
+EDGES = ("0", "-0", "5e-7", "-5e-7", "1", "1.0000005", "1e300", "Infinity", "-Infinity", "NaN")
+OPERATORS = {"point": "~= << >> <<| |>> <^ >^", "box": "&& @> <@ ~= << >> &< &> <<| |>> &<| |&> <^ >^"}
+
+
+@pytest.mark.parametrize("storage", ["memory", "disk"])
+@pytest.mark.parametrize("kind", OPERATORS)
+def test_an_index_finds_what_a_scan_finds(kind, storage, tmp_path):
+    rng = random.Random(1)
+
+    def value(of):
+        numbers = range(2 if of == "point" else 4)
+        return ",".join(rng.choice(EDGES) if rng.random() < 0.4 else str(rng.randint(-50, 50)) for _ in numbers)
+
+    with exdbsql.connect(tmp_path / "db") as con:
+        con.autocommit = True
+        con.execute(f"CREATE TABLE s (id serial PRIMARY KEY, v {kind}) WITH (storage = {storage})")
+        con.execute("CREATE INDEX spatial ON s USING gist (v)")
+        con.executemany("INSERT INTO s (v) VALUES (?)", [(value(kind),) for _ in range(400)])
+        con.execute("UPDATE s SET v = v + point(1, 0) WHERE id % 5 = 0")
+        for op, other in [*((op, kind) for op in OPERATORS[kind].split()), ("<@", "box")]:
+            for test in (f"v {op} {other} '{value(other)}'" for _ in range(8)):
+                expected = con.execute(f"SELECT id FROM s WHERE ({test})::int = 1 ORDER BY id").fetchall()
+                assert sorted(con.execute(f"SELECT id FROM s WHERE {test}")) == expected, test
+        assert "spatial" in str(con.execute("EXPLAIN SELECT id FROM s WHERE box '7,7,8,8' @> v").fetchall())
+
+
+@pytest.mark.parametrize(
+    ("sql", "named"),
+    [
+        ("SELECT point(1, 1) <@ circle '0,0,2'", "type circle"),
+        ("SELECT diagonal(box '0,0,1,1')", "function diagonal"),
+        ("SELECT polygon(box '0,0,1,1')", "function polygon"),
+        ("CREATE TABLE s (v box, EXCLUDE USING gist (v WITH &&))", "type box"),
+    ],
+)
+def test_what_is_missing_is_named(con, sql, named):
+    with pytest.raises(exdbsql.NotSupportedError, match=named):
+        con.execute(sql)
