@@ -17,6 +17,7 @@ from typing import Final
 from exdbsql.schema.errors import DataError, Error, InterfaceError
 from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, marked_encoding
 from exdbsql.schema.files.local_paths import refuse_url
+from exdbsql.shell.importing.files.discovery import format_of
 from exdbsql.shell.importing.steps import Options, Plan
 
 _HEAD_BYTES: Final = 64 * 1024
@@ -25,9 +26,13 @@ _DATABASE_OPTIONS: Final = {
     "mysql": ("keep_case", "types", "encoding"),
     "postgresql": ("keep_case", "encoding"),
 }
-_FOREIGN_OPTIONS: Final = {
-    "jsonl": ("delimiter", "header"),
-    "parquet": ("delimiter", "header", "null", "decimal", "encoding", "date_order"),
+_FILE_OPTIONS: Final = ("keep_case", "types", "table", "decimal", "date_order")
+_GRID_OPTIONS: Final = (*_FILE_OPTIONS, "null", "header", "skip_lines", "skip_footer")
+_OPTIONS: Final = _DATABASE_OPTIONS | {
+    "csv": (*_GRID_OPTIONS, "encoding", "delimiter", "quotes", "pad_rows"),
+    "excel": (*_GRID_OPTIONS, "sheet"),
+    "jsonl": (*_FILE_OPTIONS, "null", "encoding", "skip_lines", "sheet"),
+    "parquet": _FILE_OPTIONS,
 }
 _SCRIPT: Final = re.compile(
     r"(?>\s|--[^\n]*|/\*(?!M?!).*?\*/)*+(?:/\*M?!|\\\w|PRAGMA \w+ ?=|(?:BEGIN|START)(?: TRANSACTION)?;|SET \S+ ?="
@@ -68,18 +73,16 @@ def open_plan(source: str, options: Options) -> Iterator[Plan]:
 
 
 def detect_format(path: Path) -> str:
-    """Returns the name of a format, or "files" for a folder or a text file with data."""
+    """Returns the name of a format, or "files" for a folder of data files."""
     if path.is_dir():
         return "postgresql" if (path / "toc.dat").is_file() else "files"
     head = _head(path)
     for found, magic in (("sqlite", b"SQLite format 3\0"), ("postgresql", (b"PGDMP\1", b"toc.dat\0"))):
         if head.startswith(magic):
             return found
-    if head.startswith(b"PAR1\x15"):
-        return "parquet"
     text = head.decode(marked_encoding(head) or "utf-8", "replace").removeprefix(BYTE_ORDER_MARK)
     if not _SCRIPT.match(text) and path.suffix.lower() != ".sql":
-        return "jsonl" if text.startswith('{"') else "files"
+        return format_of(path, None)
     for dialect, sign in _DIALECTS:
         if re.search(sign, text, re.MULTILINE):
             return dialect
@@ -89,11 +92,11 @@ def detect_format(path: Path) -> str:
 def _check_options(found: str, options: Options) -> None:
     given, defaults = replace(options, format=None, append=False), Options()
     names = [field.name for field in fields(Options)]
-    allowed = set(_DATABASE_OPTIONS.get(found, names)) - set(_FOREIGN_OPTIONS.get(found, ()))
+    allowed = _OPTIONS.get(found, names)
     for name in names:
         if name not in allowed and getattr(given, name) != getattr(defaults, name):
             flag = "type" if name == "types" else name.replace("_", "-")
-            raise InterfaceError(f"--{flag} does not apply to a {found} source")
+            raise InterfaceError(f"--{flag} does not apply to {'an' if found == 'excel' else 'a'} {found} source")
 
 
 def _head(path: Path) -> bytes:

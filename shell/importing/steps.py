@@ -13,12 +13,17 @@ class Options:
     """The user's choices about reading a source. None means that the source decides."""
 
     keep_case: bool = False
-    format: str | None = None  # of data files: "csv", "jsonl" or "parquet"
+    format: str | None = None  # of data files: "csv", "jsonl", "parquet" or "excel"
     append: bool = False  # the rows go into existing tables
     table: str | None = None
     encoding: str | None = None
     delimiter: str | None = None
     header: bool | None = None
+    quotes: str | None = None  # "double", "backslash" or "none"
+    skip_lines: int | None = None
+    skip_footer: int | None = None
+    pad_rows: bool = False
+    sheet: str | None = None
     null: str | None = None
     decimal: Literal[".", ","] | None = None
     date_order: Literal["dmy", "mdy", "ymd"] | None = None

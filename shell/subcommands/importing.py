@@ -56,7 +56,7 @@ def _parse_encoding(_context: click.Context, _option: click.Parameter, value: st
 @click.option("--strict", is_flag=True, help="Import nothing if there is any omission or note.")
 @click.option(
     "--format",
-    type=click.Choice(["sqlite", "mysql", "postgresql", "csv", "jsonl", "parquet"]),
+    type=click.Choice(["sqlite", "mysql", "postgresql", "csv", "jsonl", "parquet", "excel"]),
     help="The format of SOURCE.  [default: detected]",
 )
 @click.option("--keep-case", is_flag=True, help="Do not fold names to lower case.")
@@ -71,8 +71,13 @@ def _parse_encoding(_context: click.Context, _option: click.Parameter, value: st
 @click.option("--table", metavar="NAME", help="The table for a data file.  [default: the file's name]")
 @click.option("--encoding", metavar="NAME", callback=_parse_encoding, help="The encoding of the text.")
 @click.option("--delimiter", metavar="CHAR", callback=_parse_delimiter, help="The field separator of CSV.")
-@click.option("--header/--no-header", default=None, help="Whether the first CSV line has the column names.")
-@click.option("--null", metavar="TEXT", help="The CSV field that means NULL.")
+@click.option("--header/--no-header", default=None, help="Whether the first row has the column names.")
+@click.option("--quotes", type=click.Choice(["double", "backslash", "none"]), help="How CSV escapes a quote.")
+@click.option("--skip-lines", type=click.IntRange(0), metavar="N", help="The number of lines above the table.")
+@click.option("--skip-footer", type=click.IntRange(0), metavar="N", help="The number of filled rows below the table.")
+@click.option("--pad-rows", is_flag=True, help="Fill short CSV rows with NULL.")
+@click.option("--sheet", metavar="NAME", help="The sheet of a workbook, or the key of a JSON array.  [default: all]")
+@click.option("--null", metavar="TEXT", help="The field that means NULL.")
 @click.option("--decimal", type=click.Choice([".", ","]), help="The decimal separator.")
 @click.option("--date-order", type=click.Choice(["dmy", "mdy", "ymd"]), help="How to read a date such as 04/03/24.")
 def import_(
@@ -87,7 +92,7 @@ def import_(
 ) -> None:
     """Import another database or data files into TARGET, in one transaction.
 
-    SOURCE is a SQLite file, a dump of SQLite, MySQL or PostgreSQL, a postgresql:// URL, a CSV, JSON Lines or Parquet
+    SOURCE is a SQLite file, a dump of SQLite, MySQL or PostgreSQL, a postgresql:// URL, a CSV, JSON, Parquet or Excel
     file, a folder of such data files, or - for standard input. TARGET is a folder, host:port or a URL.
 
     Exit codes: 0 imported, 1 failed, 2 wrong usage or no connection to TARGET, 130 interrupted.

@@ -7,11 +7,13 @@ from uuid import UUID
 import duckdb
 import pandas as pd
 import pyarrow as pa
+import pyarrow.csv
 import pyarrow.parquet as pq
 import pytest
 
 from exdbsql import DataError
 from imported_files import imported
+from random_tables import check_round_trips
 
 
 @pytest.mark.parametrize(
@@ -91,6 +93,48 @@ def test_files_from_pandas(tmp_path):
     frame.to_parquet(tmp_path / "a.parquet", index=True)
     for path in tmp_path.iterdir():
         assert imported(path).rows == [("1.5", "2024-01-02 00:00:00+00", "true"), (None, None, "false")]
+
+
+def frame_of(names, rows):
+    return pd.DataFrame(rows, columns=names, dtype=object)
+
+
+WRITERS = {
+    "pandas.csv": lambda path, *table: frame_of(*table).to_csv(path, index=False),
+    "pandas.parquet": lambda path, *table: frame_of(*table).to_parquet(path),
+    "arrow.csv": lambda path, *table: pyarrow.csv.write_csv(pa.table(frame_of(*table)), path),
+    "duckdb.tsv": lambda path, *table: duckdb.from_arrow(pa.table(frame_of(*table))).write_csv(str(path), sep="\t"),
+}
+
+
+@pytest.mark.parametrize("name", WRITERS)
+def test_random_tables_keep_their_values(tmp_path, name):
+    check_round_trips(tmp_path / name, WRITERS[name], range(60))
+
+
+def test_a_nested_time_is_never_stored_as_an_error_text(tmp_path):
+    kind, path = pa.struct({"t": pa.timestamp("us", "UTC")}), tmp_path / "a.parquet"
+    pq.write_table(pa.table({"v": pa.array([{"t": 2**63 - 1}], kind)}), path)
+    assert imported(path).rows == [('{"t": "infinity"}',)]
+    pq.write_table(pa.table({"v": pa.array([{"t": 2**60}], kind)}), path)
+    with pytest.raises(DataError, match='column "v".*out of range'):
+        imported(path)
+
+
+@pytest.mark.parametrize(("count", "notes"), [(1000, 0), (1001, 3)])
+def test_lost_nanoseconds_of_int96_are_reported(tmp_path, count, notes):
+    kind = pa.timestamp("ns")
+    schema = pa.schema({"a": kind, "b": pa.list_(pa.struct({"t": kind})), "c": pa.map_(pa.string(), kind)})
+    table = pa.table({"a": [count], "b": [[{"t": count}]], "c": [[("k", count)]]}, schema)
+    pq.write_table(table, path := tmp_path / "a.parquet", use_deprecated_int96_timestamps=True)
+    assert imported(path).notes.count("nanoseconds of") == notes
+
+
+def test_parquet_strings_need_a_date_order(tmp_path):
+    pq.write_table(pa.table({"v": ["04/03/2024"]}), path := tmp_path / "a.parquet")
+    with pytest.raises(DataError, match="ambiguous"):
+        imported(path, "v date")
+    assert imported(path, "v date", date_order="dmy").rows == [("2024-03-04",)]
 
 
 def test_a_named_range_index_becomes_a_column(tmp_path):

@@ -1,1 +1,1 @@
-"""Reads CSV, JSON Lines and Parquet files."""
+"""Reads CSV, JSON and Parquet files, and workbooks."""

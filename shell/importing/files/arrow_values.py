@@ -60,14 +60,18 @@ def foreign_extension(field: Any) -> str | None:
 
 
 def has_nanoseconds(array: Any) -> bool:
-    """Whether a time in the array, or in its lists, is not a whole number of microseconds."""
+    """Whether a time at any depth is not a whole number of microseconds."""
+    return any(not pc.multiply(pc.divide(counts, 1000), 1000).equals(counts) for counts in nanoseconds(array, ("ns",)))
+
+
+def nanoseconds(array: Any, units: Sequence[str] = ("us", "ns")) -> list[Any]:
+    """The times at any depth that have one of `units`, as counts of nanoseconds modulo 2**64."""
     array = _plain(array)
-    if _is_list(array.type):
-        return has_nanoseconds(array.flatten())
-    if getattr(array.type, "unit", None) != "ns":
-        return False
-    counts = array.cast(pa.int64())
-    return not pc.multiply(pc.divide(counts, 1000), 1000).equals(counts)
+    if pa.types.is_nested(array.type):
+        children = array.flatten() if pa.types.is_struct(array.type) else [array.values]
+        return [counts for child in children for counts in nanoseconds(child, units)]
+    unit = getattr(array.type, "unit", "")
+    return [pc.multiply(array.cast(pa.int64()), 10 ** (9 - _DIGITS[unit]))] if unit in units else []
 
 
 def to_texts(array: Any, target: str) -> Sequence[str | None]:
@@ -90,12 +94,24 @@ def to_texts(array: Any, target: str) -> Sequence[str | None]:
     if own in ("uuid", "jsonb"):
         return [None if value is None else str(value) for value in from_array(array)]
     if own == "timestamptz":  # in UTC, because Arrow prints no seconds of an offset and needs a zone database
-        return [text and text + "+00" for text in to_texts(array.cast(pa.timestamp(kind.unit)), target)]
+        moments = to_texts(array.cast(pa.timestamp(kind.unit)), target)
+        return [text + "+00" if text and text[-1].isdigit() else text for text in moments]
     if pa.types.is_floating(kind) and _INTEGER.fullmatch(target):  # pandas stores integers with nulls as floats
         return [None if value is None else integer(value) for value in from_array(array.cast(pa.float64()))]
     if own == "real":
         array = array.cast(pa.float64() if target == "double precision" else pa.float32())
-    return from_array(array.cast(pa.large_string()))
+    texts = from_array(array.cast(pa.large_string()))
+    if pa.types.is_temporal(kind):
+        return [_infinity(text) if text and text[0] == "<" else text for text in texts]
+    return texts
+
+
+def _infinity(text: str) -> str:
+    """Arrow prints "<value out of range: 1>" and raises no error. DuckDB stores infinity as the largest number."""
+    count = text.strip("<>").rpartition(" ")[2]
+    if count.lstrip("-") not in (str(2**31 - 1), str(2**63 - 1)):
+        raise ValueError(f"the date or time with the stored number {count} is out of range")
+    return "-infinity" if count.startswith("-") else "infinity"
 
 
 def _duration(count: int, unit: str) -> str:

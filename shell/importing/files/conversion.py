@@ -15,7 +15,7 @@ from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.shell.importing.copy_text import NULL
 from exdbsql.shell.importing.files import spellings
-from exdbsql.shell.importing.files.inference import Profile
+from exdbsql.shell.importing.files.inference import Example, Profile
 from exdbsql.shell.importing.files.text_file import bad_file
 from exdbsql.shell.importing.steps import Omission, Options
 
@@ -24,7 +24,7 @@ Convert = Callable[[list[str]], list[str]]
 _NUMBERS: Final = ("bigint", "numeric")
 _DATES: Final = ("date", "timestamp", "timestamptz")
 _FAMILIES: Final = {
-    r"(small|big)?(int|serial)[248]?|integer|numeric|decimal|real|float[48]?|double": _NUMBERS,
+    r"(small|big)?(int|serial)[248]?|integer|numeric|decimal|real|float[48]?|double|money": _NUMBERS,
     r"date|timestamp(tz)?": _DATES,
     r"bool(ean)?": ("boolean",),
     r"time(tz)?|uuid|interval|jsonb?": ("time", "uuid"),
@@ -56,9 +56,13 @@ class Columns:
         prefers_point: bool = True,
     ) -> None:
         self._names, self._profiles, self._locate = names, profiles, locate
-        self._prefers_point = prefers_point
+        self._prefers_point, self._is_new = prefers_point, not options.append
         self._chosen: dict[tuple[str, ...], str | None] = {_NUMBERS: options.decimal, _DATES: options.date_order}
         self._shown = {family: _shown_conventions(profiles, family) for family in self._chosen}
+
+    def inferred_types(self) -> list[str]:
+        """The types that hold all values."""
+        return ["text" if self._possible_list(at) else profile.sql_type for at, profile in enumerate(self._profiles)]
 
     def converters(self, types: Sequence[str]) -> list[tuple[int, Convert]]:
         """The conversions, each with the index of its column. Raises DataError if a column is ambiguous."""
@@ -71,7 +75,7 @@ class Columns:
                 columns[at] = convert(columns[at])
             except _BadField as error:
                 field, problem, hint = error.args
-                place = self._place(at, rows_before + columns[at].index(field) + 1)
+                place = self.place(at, rows_before + columns[at].index(field) + 1)
                 raise bad_file(place, f'"{shortened(field)}" {problem}', hint) from None
 
     def notes(self, types: Sequence[str], never: Sequence[str] = ()) -> Iterator[Omission]:
@@ -81,9 +85,32 @@ class Columns:
             if sql_type == "text" and (odd := profile.odd_value()) and odd[0] not in never:
                 wanted, (row, text) = odd
                 reason = f'the column is text, not {wanted}, because of "{unescaped(text)}"; see --null and --type'
-                yield Omission(self._place(at, row), reason)
+                yield Omission(self.place(at, row), reason)
+            elif sql_type == "text" and self._is_new and "numeric" not in never and (item := self._possible_list(at)):
+                reason = f'the column is text, because "{item.text}" can be a list or a number; see --decimal'
+                yield Omission(self.place(at, item.row), reason)
+            elif (
+                self._is_new
+                and sql_type == profile.sql_type == "boolean"
+                and (word := profile.first_misfit(spellings.BOOLEAN))
+            ):
+                yield Omission(self.place(at, word.row), f'"{word.text}" is read as a boolean; see --type')
             elif profile.first and family in self._chosen and (guess := self._guess(at, family)):
-                yield Omission(self._place(at, profile.first.row), guess)
+                yield Omission(self.place(at, profile.first.row), guess)
+
+    def _possible_list(self, at: int) -> Example | None:
+        """The first value with a separator, if the column would be whole numbers that can also be lists or codes."""
+        profile, item = self._profiles[at], self._doubtful_group(at)
+        if not item or self._chosen[_NUMBERS] or profile.sql_type != "numeric" or profile.first_misfit(spellings.LIST):
+            return None
+        mark = self._convention(at, _NUMBERS)
+        is_only_fit = len(_conventions(profile, _NUMBERS)) == 1
+        return item if mark and mark not in item.text and (mark == "." or is_only_fit) else None
+
+    def _doubtful_group(self, at: int) -> Example | None:
+        """The first value with a point or a comma, if three digits follow each of them."""
+        profile = self._profiles[at]
+        return None if profile.first_misfit(spellings.GROUPS_OF_THREE) else profile.first_misfit(spellings.UNMARKED)
 
     def _guess(self, at: int, family: tuple[str, ...]) -> str | None:
         profile, convention = self._profiles[at], self._convention(at, family)
@@ -94,9 +121,15 @@ class Columns:
             is_open = len(own) > 1 and self._shown[family] != {convention}
             if is_open and (example := profile.first_misfit(spellings.SPACED)):
                 return f'the point in "{example.text}" is read as the decimal mark; see --decimal'
+            if (item := self._doubtful_group(at)) and (
+                number := _numbers(convention, [item.text])[0]
+            ) != item.text.strip():
+                return f'"{item.text}" is read as {number}; see --decimal and --type'
             is_odd = convention == "," and self._prefers_point
             return "a comma is read as the decimal mark; see --decimal and --type" if is_odd else None
-        found = _DATE.match(profile.first.text)
+        found = _DATE.match(profile.first.text.replace("T", " "))
+        if short := profile.first_misfit(spellings.LONG_YEAR):
+            found = _DATE.match(short.text.replace("T", " ")) or found
         if found and (len(own) > 1 or len(found[3]) < 4):
             return f'"{found[0]}" is read as {_iso_date(convention, *found.groups())}; see --date-order'
         return None
@@ -142,12 +175,13 @@ class Columns:
     def _ambiguous(self, at: int, family: tuple[str, ...]) -> DataError:
         first = self._profiles[at].first_misfit(spellings.UNMARKED)
         assert first is not None
-        place = self._place(at, first.row)
+        place = self.place(at, first.row)
         if family == _DATES:
             return bad_file(place, f'dates such as "{first.text}" are ambiguous', _ORDER_HINT)
         return bad_file(place, f'"{first.text}" {_AMBIGUOUS_MARK}', _MARK_HINT)
 
-    def _place(self, at: int, row: int) -> str:
+    def place(self, at: int, row: int) -> str:
+        """Names a field for a message."""
         name = self._names[at]
         return f"{self._locate(row)}, column " + (f'"{name}"' if name else str(at + 1))
 

@@ -1,5 +1,6 @@
 """Reads a CSV file twice: first for its types, then for its rows."""
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import repeat
 
@@ -10,6 +11,7 @@ from exdbsql.shell.importing.files.csv_records import Block, RecordReader
 from exdbsql.shell.importing.files.fields import join_columns, join_records, split_records
 from exdbsql.shell.importing.files.inference import Profile
 from exdbsql.shell.importing.files.spellings import SPELLINGS
+from exdbsql.shell.importing.files.table_bounds import SAMPLE_ROWS, find_footer
 from exdbsql.shell.importing.files.text_file import TextFile, bad_file
 from exdbsql.shell.importing.steps import Chunk, Omission, Options
 
@@ -18,22 +20,25 @@ class CsvFile:
     """A `Reader`. It drops the blank rows and the unnamed blank columns that spreadsheets leave at the end."""
 
     def __init__(self, file: TextFile, options: Options) -> None:
-        self._file = file
+        self._file, self._options = file, options
         self._layout = layout = find_layout(file, options)
-        self._records = RecordReader(file, layout.delimiter, options.null or "")
+        self._records = RecordReader(file, layout.delimiter, layout.quotes, options.null or "")
         self._blank = "" if options.null else NULL  # an unquoted empty field
         self._width = len(layout.names)
-        self._min_width = max((at for at, name in enumerate(layout.names, 1) if name), default=self._width)
+        self._named_width = max((at for at, name in enumerate(layout.names, 1) if name), default=self._width)
         self.row_count = self._rows_read = 0
+        self._footer: list[str] = []
+        self._irregular: Counter[str] = Counter()  # the number of lines for each note
         profiles = self._examine()
+        self._notes = [*layout.notes, *(f"{note} ({count})" for note, count in self._irregular.items()), *self._footer]
         while len(profiles) > 1 and not (profiles[-1].first or layout.names[len(profiles) - 1]):
             profiles.pop()
         self.names = layout.names[: len(profiles)]
-        self.types = [profile.sql_type for profile in profiles]
         self._columns = Columns(self.names, profiles, options, self.locate, prefers_point=";" not in layout.delimiter)
+        self.types = self._columns.inferred_types()
 
     def notes(self, types: Sequence[str]) -> Iterator[Omission]:
-        for note in (*self._file.notes, *self._layout.notes):
+        for note in self._notes:
             yield Omission(str(self._file.path), note)
         if blank := self._rows_read - self.row_count:
             yield Omission(str(self._file.path), f"skipped the blank rows at the end ({blank})")
@@ -78,31 +83,51 @@ class CsvFile:
 
     def _batches(self) -> Iterator[tuple[Block, Sequence[int], list[str]]]:
         """Yields each block that has rows, with their indexes in it and their records."""
-        skipped = self._layout.skipped
-        for block in self._records.blocks():
-            records = block.records[skipped:]
-            indexes: Sequence[int] = range(skipped, len(block.records))
-            skipped = max(0, skipped - len(block.records))
+        for block in self._data_blocks():
+            records = block.records
+            indexes: Sequence[int] = range(len(records))
             if set(map(str.count, records, repeat("\t"))) != {self._width - 1}:
-                indexes = [at for at in indexes if not self._is_blank_line(block.records[at])]
+                indexes = [at for at in indexes if self._is_row(block.records[at])]
                 records = [self._fitted(block, at) for at in indexes]
             if records:
                 yield block, indexes, records
 
-    def _is_blank_line(self, record: str) -> bool:
-        """In a file with one column, a blank line is a row."""
-        return self._width > 1 and record.strip(" ") in ("", self._blank)
+    def _data_blocks(self) -> Iterator[Block]:
+        """Yields the records between the header and the footer. Blocks wait until they cannot be part of the footer."""
+        skipped = self._layout.skipped
+        held: list[Block] = []
+        for block in self._records.blocks():
+            if records := block.records[skipped:]:
+                held.append(Block(records, block.line_of(skipped)))
+            skipped = max(0, skipped - len(block.records))
+            while sum(len(later.records) for later in held[1:]) > SAMPLE_ROWS + (self._options.skip_footer or 0):
+                yield held.pop(0)
+        records = [record for block in held for record in block.records]
+        count, self._footer = find_footer(records, self._named_width, self._options)
+        for block in held:
+            yield Block(block.records[: max(count, 0)], block.first_line)
+            count -= len(block.records)
+
+    def _is_row(self, record: str) -> bool:
+        """In a file with one column, a blank line is a row. A line with all fields is never a comment."""
+        if record.startswith(self._layout.comment) and not self._named_width <= record.count("\t") + 1 <= self._width:
+            self._irregular["skipped the lines that start with # among the rows"] += 1
+            return False
+        return self._width == 1 or record.strip(" ") not in ("", self._blank)
 
     def _fitted(self, block: Block, index: int) -> str:
-        """A record may differ from the header only in blank fields after the last name."""
+        """Removes blank fields beyond the header, and fills a short record if the layout allows it."""
         fields = block.records[index].split("\t")
-        if len(fields) >= self._min_width and set(fields[self._width :]) <= {self._blank}:
-            return "\t".join(fields[: self._width] + [self._blank] * (self._width - len(fields)))
+        surplus = {self._blank} if self._width > 1 else set()  # with one column, the sign can be part of the value
+        if len(fields) >= self._layout.min_width and set(fields[self._width :]) <= surplus:
+            if len(fields) < self._named_width and not self._options.pad_rows:
+                self._irregular["filled the short rows with NULL, as --pad-rows does"] += 1
+            return "\t".join(fields[: self._width] + [NULL] * (self._width - len(fields)))
         at = min(len(fields), self._width)
         name = self._layout.names[at] if at < self._width else ""
         raise bad_file(
             f"{self._file.path}, line {block.line_of(index)}, column " + (f'"{name}"' if name else str(at + 1)),
             f"expected {self._width} field{'s' * (self._width != 1)}, found {len(fields)}",
             f"A field that contains {self._layout.delimiter!r} or a line break needs quotes. "
-            "If the file has another separator, set --delimiter.",
+            "See also --delimiter, --skip-lines, --skip-footer and --pad-rows.",
         )

@@ -15,10 +15,11 @@ from exdbsql.shell.importing.files.text_file import TextFile, bad_file, count_li
 
 # Stands for a quoted field while the text around it is rewritten. Valid input has no NUL.
 QUOTED: Final = "\0"
-_INSIDE_QUOTES: Final = '[^"]*+(?>""[^"]*+)*+'
-_CLOSING: Final = re.compile(_INSIDE_QUOTES + '"')
+_DOUBLED: Final = '[^"]*+(?>""[^"]*+)*+'
+_BACKSLASHED: Final = r'[^"\\]*+(?>(?:""|\\[\s\S])[^"\\]*+)*+'
+_ESCAPED: Final = re.compile(r'\\(["\\])|"(")')
 _MISPLACED_QUOTE: Final = "the quote is not closed at the end of the field"
-_QUOTE_HINT: Final = 'Within a quoted field, write a quote as "". If the separator is wrong, set --delimiter.'
+_QUOTE_HINT: Final = 'Within a quoted field, write a quote as "". See also --quotes, --delimiter and --skip-lines.'
 
 
 class Block(NamedTuple):
@@ -33,15 +34,21 @@ class Block(NamedTuple):
 
 
 class RecordReader:
-    """Parses a file with a known separator. An unquoted field that equals `null` is NULL, as in COPY."""
+    """Parses a file with a known separator. An unquoted field that equals `null` is NULL, as in COPY.
 
-    def __init__(self, file: TextFile, delimiter: str, null: str = "") -> None:
-        self._file, self._delimiter = file, delimiter
+    `quotes` is a value of --quotes, or "stray", which is like "double" but keeps a field such as ``"Da" Gino`` as it is.
+    """
+
+    def __init__(self, file: TextFile, delimiter: str, quotes: str = "double", null: str = "") -> None:
+        self._file, self._delimiter, self._has_backslashes = file, delimiter, quotes == "backslash"
         # Two patterns that start with a literal are faster than one that starts with a set.
         self._first_null = re.compile(rf"\n{re.escape(escape(null))}(?=[\t\n])")
         self._later_null = re.compile(rf"\t{re.escape(escape(null))}(?=[\t\n])")
-        separator = re.escape(delimiter)
-        self._quoted_field = re.compile(rf'"(?:(?<={separator}")|(?<![^\r\n]"))({_INSIDE_QUOTES})"?')
+        separator, sign = re.escape(delimiter), re.escape(delimiter[0])
+        inside = _BACKSLASHED if self._has_backslashes else _DOUBLED
+        guard = {"none": "(?!)", "stray": rf'(?![^"\r\n{sign}]*+"[^"\r\n\t;|,{sign}])'}.get(quotes, "")
+        self._closing = re.compile(inside + '"')
+        self._quoted_field = re.compile(rf'"(?:(?<={separator}")|(?<![^\r\n]")){guard}({inside})"?')
         self._text_after_quote = re.compile(rf"\0(?!{separator})[^\r\n]")
 
     def outline(self, text: str) -> str:
@@ -50,6 +57,10 @@ class RecordReader:
 
     def blocks(self) -> Iterator[Block]:
         """Yields all records, blank ones too. Raises DataError for bad quotes and bytes."""
+        return (Block(self._rewrite(parts).split("\n")[:-1], line) for parts, line in self.split_blocks())
+
+    def split_blocks(self) -> Iterator[tuple[list[str], int]]:
+        """Yields each block as unquoted text that alternates with the contents of a quoted field, and its line."""
         line, rest = 1, ""
         # A second reader looks for the end of a quoted field, so that a stray quote does not fill the memory.
         texts, ahead = enumerate(self._file.blocks()), enumerate(self._file.blocks())
@@ -67,7 +78,7 @@ class RecordReader:
                 text, rest = text[:end], text[end:]
                 parts = self._quoted_field.split(text)
             if text:
-                yield Block(self._rewrite(parts).split("\n")[:-1], line)
+                yield parts, line
                 line += count_lines(text)
         if rest:
             self._find_closing_block(rest, (), line)
@@ -76,7 +87,7 @@ class RecordReader:
         """The number of the block that closes the quote in which `start` ends. Raises DataError if none does."""
         problem = "the quote is never closed"
         for number, text in following:
-            if closing := _CLOSING.match(text):
+            if closing := self._closing.match(text):
                 if text.startswith((self._delimiter, "\r", "\n"), closing.end()):
                     return number
                 problem = _MISPLACED_QUOTE
@@ -98,13 +109,14 @@ class RecordReader:
         return f"{self._file.path}, line {line + count_lines(before)}, column {column}"
 
     def _rewrite(self, parts: list[str]) -> str:
-        """`parts` alternates between unquoted text and the contents of a quoted field."""
         outer = with_line_feeds(QUOTED.join(parts[::2])).replace("\\", "\\\\").replace("\ufeff", escape("\ufeff"))
         if self._delimiter != "\t":
             outer = outer.replace("\t", "\\t").replace(self._delimiter, "\t")
         parts[::2] = self._mark_nulls(outer).split(QUOTED)
         if len(parts) > 1:
-            parts[1::2] = escape(QUOTED.join(parts[1::2])).replace('""', '"').split(QUOTED)
+            inner = QUOTED.join(parts[1::2])
+            inner = _ESCAPED.sub(r"\1\2", inner) if self._has_backslashes else inner.replace('""', '"')
+            parts[1::2] = escape(inner).split(QUOTED)
         return "".join(parts)
 
     def _mark_nulls(self, text: str) -> str:

@@ -12,10 +12,11 @@ _FORMATS: Final = {
     **dict.fromkeys((".csv", ".tsv", ".tab", ".psv"), "csv"),
     **dict.fromkeys((".jsonl", ".ndjson", ".json"), "jsonl"),
     **dict.fromkeys((".parquet", ".parq", ".pq"), "parquet"),
+    **dict.fromkeys((".xlsx", ".xlsm", ".xlsb", ".xls", ".ods"), "excel"),
 }
-_WORKBOOKS: Final = (".xlsx", ".xlsm", ".xlsb", ".xls", ".ods", ".numbers")
 _COMPRESSION: Final = re.compile(r"(?<=.)\.(gz|gzip|snappy|zstd)(?=$|\.parquet$)", re.IGNORECASE)
-_ARCHIVE: Final = re.compile(rb"PK\x03\x04|\xd0\xcf\x11\xe0|BZh\d1AY|\xfd7zXZ|\x28\xb5\x2f\xfd")
+_WORKBOOK: Final = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
+_ARCHIVE: Final = re.compile(rb"BZh\d1AY|\xfd7zXZ|\x28\xb5\x2f\xfd")
 _JSON: Final = re.compile(rb'(\xef\xbb\xbf)?\s*(\[\s*)?\{\s*["}]')
 # The names that Spark, Dask, DuckDB, Polars and pyarrow give to parts.
 _PART: Final = re.compile(r"part[-._]\d|data_\d{1,3}\.|0\d{7}\.|[0-9a-f]{32}\b")
@@ -39,7 +40,7 @@ class Input(NamedTuple):
 def find_inputs(path: Path, chosen_format: str | None) -> Iterator[Input | Omission]:
     """Yields the tables at `path`, and the entries of a folder that are skipped."""
     if not path.is_dir():
-        yield Input(path, _format_of(path, chosen_format), [path])
+        yield Input(path, format_of(path, chosen_format), [path])
     elif parts := _parts(path):
         yield Input(path, "parquet", parts)
     else:
@@ -51,23 +52,26 @@ def _folder_entry(path: Path, chosen_format: str | None) -> Input | Omission:
     if path.is_dir():
         parts = _parts(path)
         return Input(path, "parquet", parts) if parts else Omission(str(path), "skipped, because it is a folder")
-    if suffix in _WORKBOOKS:
-        return Omission(str(path), "skipped, because it is a workbook; save each sheet as CSV")
     found = _FORMATS.get(suffix, chosen_format if suffix in (".txt", ".dat", "") else None)
     if found is None or chosen_format not in (None, found) or not path.is_file():
-        return Omission(str(path), f"skipped, because it is not a {chosen_format or 'CSV, JSON or Parquet'} file")
-    return Input(path, _format_of(path, found), [path])
+        return Omission(
+            str(path), f"skipped, because it is not a {chosen_format or 'CSV, JSON, Parquet or Excel'} file"
+        )
+    return Input(path, format_of(path, chosen_format), [path])
 
 
-def _format_of(path: Path, chosen_format: str | None) -> str:
+def format_of(path: Path, chosen_format: str | None) -> str:
+    """The format of a data file. Raises DataError for a compressed file."""
     with open_bytes(path) as file:
         start = file.read(256)
     suffix = _plain_name(path).suffix.lower()
     if _ARCHIVE.match(start):
-        if suffix in _WORKBOOKS:
-            raise bad_file(path, "a workbook cannot be imported", "Save each sheet as CSV, and import those files.")
-        raise bad_file(path, "the file is an archive or a workbook", "Unpack it, or save each sheet as CSV.")
+        raise bad_file(path, "the file is an archive", "Unpack it.")
+    if start.startswith(_WORKBOOK):
+        return chosen_format or "excel"
     by_content = "parquet" if start.startswith(b"PAR1") else "jsonl" if _JSON.match(start) else "csv"
+    if _FORMATS.get(suffix) == "excel" and b"<" not in start:  # some programs export TSV as .xls
+        return chosen_format or by_content
     return chosen_format or _FORMATS.get(suffix, by_content)
 
 
@@ -92,7 +96,7 @@ def _parts(folder: Path, *, any_name: bool = False) -> list[Path]:
 def _entries(folder: Path) -> list[Path]:
     """The entries that are not hidden, with part.2 before part.10."""
     try:
-        entries = [entry for entry in folder.iterdir() if not entry.name.startswith(".")]
+        entries = [entry for entry in folder.iterdir() if not entry.name.startswith((".", "~$"))]
     except OSError as error:
         raise bad_file(folder, f"cannot read the folder: {error.strerror}") from error
     return sorted(entries, key=lambda entry: re.sub(r"\d+", lambda digits: digits[0].zfill(20), entry.name))

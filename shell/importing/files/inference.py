@@ -67,14 +67,14 @@ class Profile:
     def sql_type(self) -> str:
         """The preferred type that holds all values."""
         fitting = (spelling for spelling, found in self._candidates.items() if found.matches and not found.misfits)
-        return next((spelling.sql_type for spelling in fitting), "text")
+        return next((spelling.sql_type for spelling in fitting if spelling.sql_type), "text")
 
     def best_fits(self, sql_types: Sequence[str] | None = None) -> list[Spelling]:
         """The spellings of some types, or of all, that have the fewest misfits."""
         counts = {
             spelling: len(evidence.misfits)
             for spelling, evidence in self._candidates.items()
-            if evidence.matches and (sql_types is None or spelling.sql_type in sql_types)
+            if evidence.matches and (spelling.sql_type if sql_types is None else spelling.sql_type in sql_types)
         }
         return [spelling for spelling, count in counts.items() if count == min(counts.values())]
 

@@ -1,5 +1,6 @@
 """Reads a JSON file twice: first for its keys and types, then for its rows. A missing key is NULL."""
 
+import json
 import re
 from collections.abc import Collection, Iterator, Sequence
 from itertools import chain, repeat
@@ -11,18 +12,44 @@ from exdbsql.shell.importing.copy_text import NULL, escape
 from exdbsql.shell.importing.files.conversion import Columns, Convert, is_integer, without_zero_fraction
 from exdbsql.shell.importing.files.fields import array_element, join_columns, to_fields
 from exdbsql.shell.importing.files.inference import Profile
-from exdbsql.shell.importing.files.json_records import Record, check_unique_keys, read_batches
-from exdbsql.shell.importing.files.reader import EmptyFile
+from exdbsql.shell.importing.files.json_records import (
+    KeyPath,
+    Record,
+    check_unique_keys,
+    find_members,
+    quote_constants,
+    read_batches,
+)
+from exdbsql.shell.importing.files.reader import EmptyFile, chosen_parts
 from exdbsql.shell.importing.files.spellings import INTEGER, SPELLINGS
 from exdbsql.shell.importing.files.text_file import TextFile, bad_file
 from exdbsql.shell.importing.steps import Chunk, Omission, Options
 
 _MAX_COLUMNS: Final = 1600
+_MAX_ARRAYS: Final = 50  # with more, the keys are data and not the names of tables
 # The SQL type for each kind of value, and the characters that such a value starts with.
-_KINDS: Final = {"text": '"', "numeric": "-0123456789", "boolean": "tf", "jsonb": "{["}
+_KINDS: Final = {"text": '"', "numeric": "-0123456789I", "boolean": "tf", "jsonb": "{["}
 _encode_lines: Final = msgspec.json.Encoder().encode_lines
 _decode_strings: Final = msgspec.json.Decoder(str | None).decode_lines
 _decode_array: Final = msgspec.json.Decoder(list[msgspec.Raw]).decode
+
+
+def read_arrays(file: TextFile, options: Options, notes: list[Omission]) -> dict[str, "JsonFile"]:
+    """The outermost arrays of objects in a wrapping object, by their keys, or else the whole file."""
+    has_rows = options.format == "jsonl" or {".jsonl", ".ndjson"} & set(file.path.suffixes)
+    members = [] if has_rows and options.sheet is None else find_members(file)
+    arrays = {".".join(path): path for path, is_table in members if is_table}
+    paths = [arrays[name] for name in chosen_parts(file.path, list(arrays), options.sheet)]
+    depth = min(map(len, paths), default=0)
+    paths = [path for path in paths if len(path) == depth]
+    if not 0 < len(paths) <= _MAX_ARRAYS or len(dict(members)) < len(members):
+        return {"": JsonFile(file, options, ())}
+    others = dict.fromkeys(".".join(path[:depth]) for path, _ in members if path not in paths)
+    if others and options.sheet is None:
+        listed = ", ".join(f'"{name}"' for name in list(others)[:10]) + " and more" * (len(others) > 10)
+        reason = f"skipped {listed} beside the rows; see --sheet, or set --format jsonl to read the object as one row"
+        notes.append(Omission(str(file.path), reason))
+    return {"_".join(path): JsonFile(file, options, path) for path in paths}
 
 
 class _Key:
@@ -30,23 +57,36 @@ class _Key:
 
     def __init__(self, null: str | None) -> None:
         self._null = None if null is None else re.compile(f'\n"{"".join(map(_character_pattern, null))}"')
+        self._nan_is_null = null == "NaN"
+        self.has_constants = self.repeats_keys = False
         self.strings = Profile(SPELLINGS)
         self.first_rows: dict[str, int] = {}  # by kind
         self._is_integer = True
 
     def values(self, records: Sequence[Record], name: str) -> str:
         text = "\n" + _encode_lines(map(dict.get, records, repeat(name))).decode()[:-1]
+        text = text.replace("\nNaN", "\nnull") if self._nan_is_null else text
         return text if self._null is None else self._null.sub("\nnull", text)
 
     def add(self, values: str, rows_before: int) -> None:
-        # The search finds a value that is neither null nor of a known kind.
-        while new := re.search(f"\n[^n{re.escape(''.join(map(_KINDS.__getitem__, self.first_rows)))}]", values):
+        # The search finds a value that is not null, NaN or of a known kind.
+        while new := re.search(f"\n[^nN{re.escape(''.join(map(_KINDS.__getitem__, self.first_rows)))}]", values):
             kind = next(kind for kind, starts in _KINDS.items() if new[0][1] in starts)
             self.first_rows[kind] = rows_before + values.count("\n", 0, new.end())
+        if not self.has_constants and ("NaN" in values or "Infinity" in values):
+            self.has_constants = quote_constants(values) != values
+        if "jsonb" in self.first_rows and "{" in values and not self.repeats_keys:
+            json.loads("[0" + values.replace("\n", ",") + "]", object_pairs_hook=self._check_keys, parse_int=str)
         if "numeric" in self.first_rows and self._is_integer:
             self._is_integer = not INTEGER.misfits.search(values.replace("\nnull", "") + "\n")
-        if self.has_only_strings and not self.strings.is_settled:
+        if "text" in self.first_rows and self.has_only_strings and not self.strings.is_settled:
             self.strings.add(self.fields(values, "text"), rows_before)
+
+    def _check_keys(self, pairs: list[tuple[str, object]]) -> None:
+        self.repeats_keys |= len(dict(pairs)) < len(pairs)
+
+    def changes_constants(self, sql_type: str) -> bool:
+        return self.has_constants and (_is_json(sql_type) or not self.first_rows.keys() <= {"numeric"})
 
     @property
     def has_only_strings(self) -> bool:
@@ -54,6 +94,8 @@ class _Key:
 
     @property
     def sql_type(self) -> str:
+        if self.has_constants and self.first_rows.keys() <= {"numeric"}:
+            return "numeric"
         if self.has_only_strings:
             # JSON has its own numbers, booleans and null, so a string that resembles one stays text.
             spelled = self.strings.sql_type
@@ -62,6 +104,8 @@ class _Key:
         return "jsonb" if others else "bigint" if kind == "numeric" and self._is_integer else kind
 
     def fields(self, values: str, sql_type: str) -> list[str]:
+        if self.changes_constants(sql_type):  # pandas marks a missing value of any type with NaN
+            values = quote_constants(values.replace("\nNaN", "\nnull"))
         if sql_type.endswith("]"):
             return [_field(value, as_array=True) for value in values.split("\n")[1:]]
         if _is_json(sql_type) or "text" not in self.first_rows:
@@ -75,11 +119,11 @@ class _Key:
 class JsonFile:
     """A `Reader`. Strings become dates, times or UUIDs if all fit, but never numbers."""
 
-    def __init__(self, file: TextFile, options: Options) -> None:
-        self._file, self._null = file, options.null
+    def __init__(self, file: TextFile, options: Options, array: KeyPath) -> None:
+        self._file, self._null, self._array = file, options.null, array
         self._keys: dict[str, _Key] = {}
         self.row_count = 0
-        for batch in read_batches(file):
+        for batch in read_batches(file, array):
             self._examine(batch.records)
         if not self._keys:
             raise EmptyFile(f"{file.path}: the file is empty")
@@ -88,8 +132,14 @@ class JsonFile:
         self._columns = Columns(self.names, [key.strings for key in self._keys.values()], options, self.locate)
 
     def notes(self, types: Sequence[str]) -> Iterator[Omission]:
-        yield from (Omission(str(self._file.path), note) for note in self._file.notes)
         for (name, key), sql_type in zip(self._keys.items(), types, strict=True):
+            place = f'{self._file.path}, column "{name}"'
+            if key.changes_constants(sql_type):
+                yield Omission(place, "NaN is read as NULL; within JSON values, NaN and Infinity become strings")
+            if key.repeats_keys and sql_type == "jsonb":
+                yield Omission(
+                    place, f"an object repeats a key, and keeps its last value; --type {name}=json keeps all"
+                )
             if len(key.first_rows) > 1 and sql_type == "jsonb":
                 place = f'{self.locate(sorted(key.first_rows.values())[1])}, column "{name}"'
                 yield Omission(place, "the column is jsonb, because its values have several types; see --type")
@@ -103,7 +153,7 @@ class JsonFile:
         return self._chunks(types, converters)
 
     def locate(self, row: int) -> str:
-        for _, _, lines in read_batches(self._file):
+        for _, _, lines in read_batches(self._file, self._array):
             if row <= len(lines):
                 return f"{self._file.path}, line {lines[row - 1]}"
             row -= len(lines)
@@ -128,7 +178,7 @@ class JsonFile:
 
     def _chunks(self, types: Sequence[str], converters: Sequence[tuple[int, Convert]]) -> Iterator[Chunk]:
         done = 0
-        for batch in read_batches(self._file):
+        for batch in read_batches(self._file, self._array):
             self._file.check_unchanged()
             check_unique_keys(self._file, batch)  # in this pass, because it overlaps with the server's work
             pairs = zip(self._keys.items(), types, strict=True)

@@ -1,10 +1,11 @@
 """Splits a JSON file into objects. The file has one object a line, an array of objects, or a sequence of them.
+An object can also wrap the arrays.
 
 Values stay JSON text, so numbers keep their digits and nested values are never rebuilt.
 """
 
 import re
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Iterator, Sequence
 from json import JSONDecodeError, JSONDecoder
 from typing import Final, NamedTuple
@@ -14,6 +15,7 @@ import msgspec
 from exdbsql.shell.importing.files.text_file import BLOCK_SIZE, TextFile, bad_file, find_invalid, with_line_feeds
 
 Record = dict[str, msgspec.Raw]
+KeyPath = tuple[str, ...]
 
 _decode_record: Final = msgspec.json.Decoder(Record).decode
 # This decoder is slower, but it finds the end of a value and keeps repeated keys.
@@ -22,6 +24,8 @@ _ESCAPED_COMMA: Final = re.compile(r"\\u002[cC]")
 _OPEN_STRING: Final = re.compile(r'"(?>[^"\\]++|\\.?)*+')
 # The alternatives without a group pass over whole pairs and other escapes.
 _LONE_SURROGATE: Final = re.compile(r"\\ud[89ab]\w\w\\ud[c-f]\w\w|(\\ud[89a-f]\w\w)|\\.", re.IGNORECASE)
+_STRING_OR_CONSTANT: Final = re.compile(r'"(?>[^"\\]++|\\.)*+"|(NaN|-?Infinity)')
+_MAX_WRAPPERS: Final = 4
 _TOKEN: Final = re.compile(r"\S")
 _WHOLE_LINE: Final = re.compile(r"\s*\{[^\r\n]*\}[ \t]*\n\s*\{")
 # An error this near the end of the buffer can be a token that the next block completes, such as a surrogate pair.
@@ -36,10 +40,24 @@ class Batch(NamedTuple):
     lines: Sequence[int]
 
 
-def read_batches(file: TextFile) -> Iterator[Batch]:
+def find_members(file: TextFile) -> list[tuple[KeyPath, bool]]:
+    """If the file is one object, lists its members, and tells for each whether it is an array of objects."""
+    document = _Document(file)
+    if document.peek() != "{":
+        return []
+    members = [(path, {text[0] for _, text in items} == {"{"}) for path, items in document.members()]
+    return [] if document.peek() else members
+
+
+def quote_constants(text: str, template: str = '"{}"') -> str:
+    """Rewrites NaN and the infinities, which Python writes although JSON lacks them."""
+    return _STRING_OR_CONSTANT.sub(lambda found: template.format(found[1]) if found[1] else found[0], text)
+
+
+def read_batches(file: TextFile, array: KeyPath) -> Iterator[Batch]:
     """Raises DataError for invalid JSON, and for a row that is not an object."""
     has_lines = _WHOLE_LINE.match(next(file.blocks(whole_lines=False), ""))
-    for texts, lines in _lines(file) if has_lines else _Document(file).batches():
+    for texts, lines in _lines(file) if has_lines else _Document(file).batches(array):
         try:
             records = list(map(_decode_record, texts))
         except (msgspec.DecodeError, UnicodeError, RecursionError):
@@ -67,15 +85,18 @@ def _record(file: TextFile, text: str, line: int) -> Record:
     if (at := find_invalid(text)) is not None:
         raise file.invalid(f"{file.path}, line {line}, character {at + 1}", text[at])
     try:
-        return _decode_record(text)
+        if "NaN" not in text and "Infinity" not in text:
+            return _decode_record(text)
+        # The text has no line feeds, so they can mark the constants while the object is split.
+        marked = _decode_record(quote_constants(text, '[\n"{}"]'))
+        return {name: msgspec.Raw(re.sub(rb'\[\n"(.*?)"\]', rb"\1", bytes(raw))) for name, raw in marked.items()}
     except msgspec.ValidationError:
         raise bad_file(f"{file.path}, line {line}", 'a row must be a JSON object, such as {"id": 1}') from None
     except (msgspec.DecodeError, RecursionError) as error:
-        hint = "JSON has no NaN or Infinity. Write null or a string." if re.search("NaN|Infinity", text) else None
         problem = str(error).removeprefix("JSON is malformed: ")
         if lone := next(filter(None, _LONE_SURROGATE.findall(text)), None):
             problem = f"{lone} is only half of a surrogate pair"
-        raise bad_file(f"{file.path}, line {line}", f"invalid JSON: {problem}", hint) from None
+        raise bad_file(f"{file.path}, line {line}", f"invalid JSON: {problem}") from None
 
 
 def _lines(file: TextFile) -> Iterator[tuple[list[str], Sequence[int]]]:
@@ -92,9 +113,10 @@ class _Document:
         self._path, self._blocks = file.path, file.blocks(whole_lines=False)
         self._text, self._at, self._line = "", 0, 1
 
-    def batches(self) -> Iterator[tuple[list[str], Sequence[int]]]:
+    def batches(self, array: KeyPath) -> Iterator[tuple[list[str], Sequence[int]]]:
         texts, lines, size = [], [], 0
-        for line, text in self._values():
+        wrapped = (item for path, items in self.members() if path == array for item in items)
+        for line, text in wrapped if array else self._values():
             texts.append(text.replace("\n", " "))
             lines.append(line)
             if (size := size + len(text)) > BLOCK_SIZE:
@@ -102,22 +124,44 @@ class _Document:
                 texts, lines, size = [], [], 0
         yield texts, lines
 
+    def members(self, path: KeyPath = ()) -> Iterator[tuple[KeyPath, Iterator[tuple[int, str]]]]:
+        """Yields the members of the next object and of the objects in it. An array comes with its items."""
+        for _ in self._elements("{}"):
+            line, key = self._value()
+            if not (key.startswith('"') and self._accept(":")):
+                raise bad_file(f"{self._path}, line {line}", 'invalid JSON: expected a key and ":"')
+            inner = (*path, _PAIRS.decode(key))
+            if self.peek() == "{" and len(inner) < _MAX_WRAPPERS:
+                yield from self.members(inner)
+            elif self.peek() == "[":
+                items = (self._value() for _ in self._elements("[]"))
+                yield inner, items
+                deque(items, 0)
+            else:
+                self._value()
+                yield inner, iter(())
+
     def _values(self) -> Iterator[tuple[int, str]]:
-        while self._peek():
-            if not self._accept("["):
-                yield self._value()
-            elif not self._accept("]"):
-                yield self._value()
-                while self._accept(","):
-                    yield self._value()
-                if not self._accept("]"):
-                    raise bad_file(f"{self._path}, line {self._line}", 'invalid JSON: expected "," or "]"')
+        while sign := self.peek():
+            yield from (self._value() for _ in self._elements("[]")) if sign == "[" else [self._value()]
+
+    def _elements(self, brackets: str) -> Iterator[None]:
+        """Stops before each element of an array or an object, which the caller then reads."""
+        self._accept(brackets[0])
+        if not self._accept(brackets[1]):
+            yield
+            while self._accept(","):
+                yield
+            if not self._accept(brackets[1]):
+                raise bad_file(f"{self._path}, line {self._line}", f'invalid JSON: expected "," or "{brackets[1]}"')
 
     def _value(self) -> tuple[int, str]:
-        self._peek()
+        self.peek()
         while True:
             try:
-                return self._line, self._take(_PAIRS.raw_decode(self._text, self._at)[1])
+                end = _PAIRS.raw_decode(self._text, self._at)[1]
+                if end + _LONGEST_TOKEN <= len(self._text) or not self._extend():  # a number can continue
+                    return self._line, self._take(end)
             except RecursionError:
                 raise bad_file(f"{self._path}, line {self._line}", "the value is nested too deeply") from None
             except JSONDecodeError as error:
@@ -127,9 +171,9 @@ class _Document:
                     raise bad_file(f"{self._path}, line {self._line}", f"invalid JSON: {error.msg}") from None
 
     def _accept(self, sign: str) -> bool:
-        return self._peek() == sign and bool(self._take(self._at + 1))
+        return self.peek() == sign and bool(self._take(self._at + 1))
 
-    def _peek(self) -> str:
+    def peek(self) -> str:
         while not (found := _TOKEN.search(self._text, self._at)):
             if not self._extend():
                 return ""

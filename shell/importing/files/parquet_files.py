@@ -9,13 +9,20 @@ from urllib.parse import unquote
 from exdbsql.dbapi.arrow import data_columns
 from exdbsql.dbapi.range_indexes import declared_indexes, range_indexes, with_indexes
 from exdbsql.shell.importing.copy_text import NULL, escape
-from exdbsql.shell.importing.files.arrow_values import foreign_extension, has_nanoseconds, sql_type, to_texts
+from exdbsql.shell.importing.files.arrow_values import (
+    foreign_extension,
+    has_nanoseconds,
+    nanoseconds,
+    sql_type,
+    to_texts,
+)
+from exdbsql.shell.importing.files.conversion import Columns, type_family
 from exdbsql.shell.importing.files.fields import join_columns, to_fields
 from exdbsql.shell.importing.files.inference import Profile
 from exdbsql.shell.importing.files.reader import EmptyFile
 from exdbsql.shell.importing.files.spellings import LOCAL_BOOLEAN, SPELLINGS
 from exdbsql.shell.importing.files.text_file import bad_file, open_bytes
-from exdbsql.shell.importing.steps import Chunk, Omission
+from exdbsql.shell.importing.steps import Chunk, Omission, Options
 
 # isort: split
 import pyarrow as pa  # after `dbapi.arrow`, which explains a missing package
@@ -30,8 +37,8 @@ _DASK_INDEX: Final = "__null_dask_index__"
 class ParquetFiles:
     """A `Reader`. Folders named ``column=value`` between `root` and a part give further columns."""
 
-    def __init__(self, root: Path, parts: Sequence[Path]) -> None:
-        self._root = root
+    def __init__(self, root: Path, parts: Sequence[Path], options: Options) -> None:
+        self._root, self._options = root, options
         self._counts: dict[Path, int] = {}
         self._notes: list[Omission] = []
         schema = None
@@ -39,6 +46,9 @@ class ParquetFiles:
             with _open(part) as file:
                 self._counts[part] = file.metadata.num_rows
                 own = file.schema_arrow
+                for name in (column.path for column in file.schema if column.physical_type == "INT96"):
+                    if _loses_nanoseconds(part, name):
+                        self._note(name, "the nanoseconds of INT96 timestamps are discarded")
                 for name in declared_indexes(own):
                     if name in range_indexes(own, self._counts[part]):
                         own = own.append(pa.field(name, pa.int64()))
@@ -64,6 +74,8 @@ class ParquetFiles:
 
     def notes(self, types: Sequence[str]) -> Iterator[Omission]:
         yield from dict.fromkeys(self._notes)
+        columns, parsed = self._parsed_strings(types)
+        yield from columns.notes(parsed)
         for name, target in zip(self.names, types, strict=True):
             zone = getattr(self._kinds.get(name), "tz", None) or "UTC"
             if zone != "UTC" and target.startswith(("date", "time")) and not ("tz" in target or "with time" in target):
@@ -75,14 +87,32 @@ class ParquetFiles:
                 yield Omission(f'{self._root}, column "{name}"', reason)
 
     def read(self, types: Sequence[str]) -> Iterator[Chunk]:
+        columns, parsed = self._parsed_strings(types)
+        converters, done = columns.converters(parsed), 0
+        for batch in self._field_batches(types):
+            columns.convert(converters, batch, done)
+            yield join_columns(batch)
+            done += len(batch[0])
+
+    def _parsed_strings(self, types: Sequence[str]) -> tuple[Columns, list[str]]:
+        """Profiles the strings that become numbers or dates, and blanks the types of the other columns."""
+        parsed = [new if own == "text" and type_family(new) else "" for own, new in zip(self.types, types, strict=True)]
+        profiles, done = [Profile(SPELLINGS if target else ()) for target in parsed], 0
+        for batch in self._field_batches(types) if any(parsed) else ():
+            for profile, fields in zip(profiles, batch, strict=True):
+                profile.add(fields, done)
+            done += len(batch[0])
+        return Columns(self.names, profiles, self._options, self.locate), parsed
+
+    def _field_batches(self, types: Sequence[str]) -> Iterator[list[list[str]]]:
         for part in self._counts:
             constants = self._partition(part)
             for batch in _batches(part):
                 stored = set(batch.schema.names)
-                yield join_columns(
+                yield [
                     _fields(part, batch, name, target) if name in stored else [constants.get(name, NULL)] * len(batch)
                     for name, target in zip(self.names, types, strict=True)
-                )
+                ]
 
     def locate(self, row: int) -> str:
         for part, count in self._counts.items():
@@ -112,7 +142,7 @@ class ParquetFiles:
 
 
 @contextmanager
-def _open(path: Path) -> Iterator[Any]:
+def _open(path: Path, unit: str = "us") -> Iterator[Any]:
     """Spark's INT96 timestamps are read as microseconds, because nanoseconds overflow after the year 2262."""
     try:
         with open_bytes(path) as file:
@@ -120,7 +150,7 @@ def _open(path: Path) -> Iterator[Any]:
                 file,
                 buffer_size=_BUFFER_BYTES,
                 pre_buffer=False,
-                coerce_int96_timestamp_unit="us",
+                coerce_int96_timestamp_unit=unit,
                 page_checksum_verification=True,
             )
     except pa.ArrowException as error:
@@ -131,6 +161,12 @@ def _batches(path: Path, columns: list[str] | None = None) -> Iterator[Any]:
     with _open(path) as file:
         indexes = range_indexes(file.schema_arrow, file.metadata.num_rows)
         yield from with_indexes(file.iter_batches(_BATCH_ROWS, columns=columns, use_threads=False), indexes)
+
+
+def _loses_nanoseconds(path: Path, column: str) -> bool:
+    with _open(path) as coarse, _open(path, "ns") as fine:
+        pairs = zip(*(file.iter_batches(_BATCH_ROWS, columns=[column]) for file in (coarse, fine)), strict=True)
+        return any(nanoseconds(one.column(0)) != nanoseconds(other.column(0)) for one, other in pairs)
 
 
 def _fields(path: Path, batch: Any, name: str, target: str) -> list[str]:

@@ -22,9 +22,9 @@ _FIRST_SURROGATE: Final = 0xDC00
 _INVALID: Final = re.compile("[\0\ud800-\udfff]")
 # The code pages that spreadsheets save in. With all known ones, short files get exotic guesses.
 _CODE_PAGES: Final = ("cp1252", "cp1250", "cp1251", "cp1253", "cp1254", "cp1255", "cp1256", "cp1257", "cp874")
-_OTHER_ENCODINGS: Final = ("cp932", "gb18030", "cp949", "cp950", "euc_jp", "koi8_r", "mac_roman", "cp850")
-# Signs that text is not Windows-1252: unassigned bytes, runs of accented letters, or a symbol within a word.
-_NOT_WESTERN: Final = re.compile(r"\ufffd|[^\0-\x7f]{4}|[a-zÀ-ÿ][¡-©«¬¯-³¶¸¹»-¿ƒ†‡ˆ‰‚„ŠŒŽŸ][a-zà-ÿ]")
+_OTHER_ENCODINGS: Final = ("cp932", "gb18030", "cp949", "cp950", "euc_jp", "koi8_r", "mac_roman", "cp850", "latin2")
+_OTHER_LATIN: Final = ("cp1250", "cp1254", "cp1257", "iso8859-2")
+_TIE: Final = 0.01  # a single word such as "naïve" gives a wrong encoding a lead of up to this confidence
 
 
 def _mark_bytes(error: UnicodeError) -> tuple[str, int]:
@@ -72,10 +72,10 @@ def find_invalid(text: str) -> int | None:
 
 
 class TextFile:
-    """A file that can be read several times."""
+    """A file that can be read several times. Its first `skipped_lines` read as blank, so lines keep their numbers."""
 
-    def __init__(self, path: Path, encoding: str | None) -> None:
-        self.path = path
+    def __init__(self, path: Path, encoding: str | None, skipped_lines: int) -> None:
+        self.path, self.skipped_lines = path, skipped_lines
         with open_bytes(path) as file:
             start = file.read(256)
         self._version = _version(path)
@@ -98,7 +98,8 @@ class TextFile:
         """Yields the text. With `whole_lines`, line ends are unchanged and each block ends with one."""
         newline = "" if whole_lines else None
         with open_bytes(self.path) as file, io.TextIOWrapper(file, self.encoding, _ERRORS, newline) as text:
-            block = text.read(BLOCK_SIZE).removeprefix(BYTE_ORDER_MARK)
+            block = "".join("\n" for _ in zip(range(self.skipped_lines), text, strict=False))
+            block += text.read(BLOCK_SIZE).removeprefix(BYTE_ORDER_MARK)
             while block:
                 if whole_lines:
                     block += text.readline()
@@ -131,12 +132,18 @@ def _guess_encoding(path: Path) -> str:
     valid_characters = len(text) - len(text.encode("ascii", "ignore"))
     if len(sample) - len(text.encode()) <= valid_characters:
         return "utf-8"
-    if not _NOT_WESTERN.search(sample.decode("cp1252", "replace")):
-        return "cp1252"
-    from charset_normalizer import from_bytes  # slow to import, and rarely needed
+    import chardet  # slow to import, and rarely needed
 
-    best = from_bytes(sample, cp_isolation=[*_CODE_PAGES, *_OTHER_ENCODINGS], preemptive_behaviour=False).best()
-    return "utf-8" if best is None else best.encoding
+    found = chardet.detect_all(sample, ignore_threshold=True, include_encodings=_CODE_PAGES + _OTHER_ENCODINGS)
+    scores = {codecs.lookup(guess["encoding"] or "utf-8").name: guess["confidence"] for guess in found}
+    best = next(iter(scores))
+    if scores[best] - scores.get("cp1252", -1) > _TIE:
+        return best
+    words = dict.fromkeys(re.findall(r"[A-Za-zÀ-ÿ]+", sample.decode("cp1252", "replace")))
+    rivals = [(word, other) for word in words if (other := word.encode("cp1252").decode(best, "replace")) != word]
+    if len(rivals) > 1 and best in _OTHER_LATIN:
+        raise bad_file(path, f'"{rivals[0][0]}" in cp1252 can also be "{rivals[0][1]}" in {best}', "Set --encoding.")
+    return "cp1252"
 
 
 def _non_ascii_lines(path: Path) -> bytes:

@@ -91,6 +91,10 @@ def test_layouts_give_the_same_table(load, data):
     [
         ("cp1252", "Größe 5 € à Besançon"),
         ("cp1250", "Zażółć gęślą jaźń, właśnie że książka była dłuższa"),
+        ("cp1252", "it’s naïve"),
+        ("cp1254", "İstanbul Şanlıurfa Muğla"),
+        ("cp1250", "Győr Hódmezővásárhely"),
+        ("cp1257", "Šiauliai Panevėžys Klaipėda"),
         ("cp1251", "Съешь ещё этих мягких французских булок да выпей чаю"),
         ("cp932", "東京都の天気は晴れです。これは日本語の文章です"),
     ],
@@ -121,6 +125,13 @@ def test_a_guessed_encoding_is_reported(load, encoding, text):
         (column("1,5"), {"decimal": "."}, 'line 2, column "v"'),
         (column("1"), {"types": {"w": "text"}}, '"w", which does not exist'),
         (column("1"), {"encoding": "x"}, '"x" does not exist'),
+        ('a\tb\n1\t"x\n2\ty\n3\tz"\n', {}, "line 2: .*one field or several rows.*--quotes"),
+        ("a,b,c\n1,2,3\n4,5\n", {}, "line 3.*found 2.*--pad-rows"),
+        ("a,b,c\nAnn Lee,2,3\nBob Ray,5\n", {}, "line 3.*found 2"),
+        ("a,b\nx,y,z\nu,v,w\n", {}, "line 2.*found 3"),
+        ('"Title\na,b\n1,2\n1,2,3\n', {"skip_lines": 1}, "line 4, column 3"),
+        ("a\nGenève\nTromsø\n".encode("cp1252"), {}, "in cp1252 can also be.*--encoding"),
+        ("a\nx,\ny\nz\n", {}, "line 2.*found 2"),
         ("\n", {}, "the file is empty"),
         (b"\x1f\x8b\x08", {}, "cannot read the file"),
         (b"PK\x03\x04", {"name": "a.xlsx"}, "workbook.*as CSV"),
@@ -239,6 +250,76 @@ def test_the_command_names_the_physical_line_of_a_refused_value(tmp_path):
     result = CliRunner().invoke(main, ["import", str(path), str(tmp_path / "data"), "--type", "b=int"])
     assert result.exit_code == 1
     assert re.search(r'a.csv, line 5, column "?b', result.output)
+
+
+TABLE = "a,b,c\n1,x,2\n3,y,4\n"
+
+
+@pytest.mark.parametrize("delimiter", ",;\t")
+@pytest.mark.parametrize(
+    ("above", "below"),
+    [
+        ("Account,Main\nFrom,2024-01-01\n\n", ""),
+        ("Account,Main,\nFrom,2024-01-01,\n,,\n", ",,\nClosing balance,6,\n"),
+        ('"Source","Office",\n\n"Updated","2024-01-01",\n\n', ""),
+        ('"Best" shops\n', "\nSource: office\nAll rights reserved, 2024\n"),
+        ('# one,"two\n#\n# three\n', "# end\n"),
+        ("# one, two, three\n", "(2 rows)\n"),
+        pytest.param("## key=value\n" * 20_000, "", id="long"),
+        ("", "Total,,6\n"),
+        ("", "\nSource: office, Bern, 2024\n"),
+        ("Title\n" * 9, "Made by the office\n" * 9),
+    ],
+)
+def test_lines_around_the_table_are_skipped_and_named(load, above, below, delimiter):
+    data = (above + TABLE + below).replace(",", delimiter)
+    found = load(data)
+    assert found[:3] == load(TABLE)[:3]
+    assert ("--skip-lines" in found.notes, "--skip-footer" in found.notes) == (bool(above), bool(below))
+    footer = sum(bool(line.strip(",")) for line in below.splitlines())
+    assert load(data, skip_lines=above.count("\n"), skip_footer=footer) == load(TABLE)
+
+
+@pytest.mark.parametrize(
+    ("data", "options", "rows", "note"),
+    [
+        ('a,b\n1,"101,102"\n2,"201,202,203"\n', {}, "1|101,102 2|201,202,203", "a list or a number"),
+        ('a,b\n1.5,"101,102"\n', {}, "1.5|101,102", "a list or a number"),
+        ("a;b\n1;1.200.300\n", {}, "1|1.200.300", "a list or a number"),
+        ('a,b\n1,"1,200,000"\n', {}, "1|1200000", "is read as 1200000"),
+        ('a,b\n1,"1,200,300"\n', {"decimal": "."}, "1|1200300", ""),
+        ('a,b\n1,"1,200,300"\n', {"existing": "a int, b int"}, "1|1200300", "is read as 1200300"),
+        ("a;b\n1,5;101,102\n", {}, "1.5|101.102", "is read as 101.102"),
+        ("a,b\n1,faux\n", {}, "1|false", "read as a boolean"),
+        ("a,b\n1,4711-1-2\n", {}, "1|4711-1-2", ""),
+        ("a\n13/01/2024\n14/01/55\n", {}, "2024-01-13 2055-01-14", '"14/01/55" is read as'),
+        ('a\tb\n1\t"x\n2\ty"\n', {"quotes": "none"}, '1|"x 2|y"', ""),
+        ('a\tb\n1\t"x\n2\ty"\n', {"quotes": "double"}, "1|x\n2\ty", ""),
+        ('a,b\n1,"x\n2,y"\n', {}, "1|x\n2,y", "resemble rows"),
+        ('a,b\n1,"x\nBonn, DE"\n', {}, "1|x\nBonn, DE", ""),
+        ('a\tb\n1\t"x"y\n2\t"z\n', {}, '1|"x"y 2|"z', "quotes are read as text"),
+        ('a\tb\n1\t"x"\n', {}, "1|x", "quotes around fields are removed"),
+        ('Title\na;b\n1;"x;y"\n2;"Da"Gino\n', {}, '1|x;y 2|"Da"Gino', "keeps its quotes"),
+        ('a,b\n1,"\\"x\\",\\\\"\n', {}, '1|"x",\\', "read as an escape"),
+        ('a,b\n1,"C:\\"\n', {}, "1|C:\\", ""),
+        ("a@x.example\nb@x.example\n", {}, "a@x.example b@x.example", "read as data"),
+        ("007,x\n008,y\n", {}, "007|x 008|y", "read as data"),
+        ("Ann,Bonn\nBob,Bern\n", {}, "Bob|Bern", "resembles the other rows"),
+        ("who,town\nBob,Bern\n", {}, "Bob|Bern", ""),
+        ("a;b,c\n1;x,y\n", {}, "1|x,y", "another sign fits"),
+        ("#,b\n#1,2\n#2,3\n", {}, "#1|2 #2|3", ""),
+        ("# about\n#a,b\n1,2\n#more\n3,4\n", {}, "1|2 3|4", "among the rows (1)"),
+        ("a,b,c\nx,1,2\nAnn Lee,,\n", {}, "x|1|2 Ann Lee|None|None", ""),
+        ("a,b\nx,1\n,not known\n", {"header": True}, "x|1 None|not known", ""),
+        ("a,b\n1,2\nTotal,2\n", {"skip_footer": 0}, "1|2 Total|2", ""),
+        ("a,b\n1\n2,3\n", {"pad_rows": True}, "1|None 2|3", ""),
+        ("a,b,c,d\n" + "1,2,3\n1,2,3,4\n" * 3, {}, " ".join(["1|2|3|None 1|2|3|4"] * 3), "--pad-rows does (3)"),
+    ],
+)
+def test_a_second_reading_keeps_the_text_or_gives_a_note(load, data, options, rows, note):
+    found = load(data, **options)
+    assert " ".join("|".join(map(str, row)) for row in found.rows) == rows
+    assert note in found.notes if note else not found.notes
 
 
 def test_headers(load):

@@ -186,7 +186,7 @@ def test_text_is_unchanged_and_the_count_is_compared():
         ("/*M!999999\\- enable the sandbox mode */\n", "mysql"),
         ("CREATE TABLE `t` (a int) ENGINE=InnoDB;", "mysql"),
         (HEAD + "\\restrict a\n", "postgresql"),
-        ("begin,set\n1,AUTO_INCREMENT\n", "files"),
+        ("begin,set\n1,AUTO_INCREMENT\n", "csv"),
     ],
 )
 def test_detection(text, expected):

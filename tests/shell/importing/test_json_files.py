@@ -1,6 +1,7 @@
 """The keys, types and errors of imported JSON files."""
 
 import json
+import re
 
 import pytest
 
@@ -37,6 +38,33 @@ def test_a_key_keeps_its_values(load, values, sql_type, stored):
     assert (found.types, [value for (value,) in found.rows]) == ([sql_type], stored or values)
 
 
+def test_constants_from_python(load):
+    text = '{"a": NaN, "b": NaN, "c": [NaN, "NaN"], "d": NaN}\n{"a": -Infinity, "b": "NaN", "d": 1}\n'
+    found = load(text)
+    assert found.types == ["numeric", "text", "jsonb", "numeric"]
+    assert found.rows == [("NaN", None, '["NaN", "NaN"]', "NaN"), ("-Infinity", "NaN", None, "1")]
+    assert re.findall('column "(.)": NaN is read', found.notes) == ["b", "c"]
+    assert load(text, null="NaN").types[3] == "bigint"
+
+
+@pytest.mark.parametrize("block_size", [1, 7, 1 << 17])
+def test_a_wrapping_object(load, monkeypatch, block_size):
+    monkeypatch.setattr(text_file, "BLOCK_SIZE", block_size)
+    text = json.dumps({"count": 1234.5e30, "result": {"rows": [{"a": 1}, {"a": 2}]}, "box": [1.25, {}]}, indent=1)
+    found = load(text)
+    assert found.rows == [("1",), ("2",)]
+    assert 'skipped "count", "box"' in found.notes
+    assert load(text, sheet="result.rows")[2:] == (found.rows, "")
+    assert load(text, format="jsonl").columns == load(text * 2).columns == ["count", "result", "box"]
+
+
+def test_each_wrapped_array_is_a_table(load):
+    text = '{"x": [{"a": 1}], "y": [{"b": 2}]}'
+    with pytest.raises(DataError, match="the file has 2"):
+        load(text)
+    assert load(text, sheet="y").rows == [("2",)]
+
+
 def test_keys_vary(load):
     found = load('{"a": 1}\r\n\r\n{"A": true, "a": "x"}\r\n{}')
     assert (found.columns, found.rows) == (["a", "a_2"], [("1", None), ('"x"', "true"), (None, None)])
@@ -51,6 +79,7 @@ def test_an_array_survives_any_block_boundary(load, monkeypatch, indent):
 
 
 def test_a_nested_object_keeps_the_last_value_of_a_key_as_jsonb_does(load):
+    assert "repeats a key" in load('{"a": {"b": 1, "b": 2}}').notes
     assert load(r'{"a": {"a": 1, "a": 2}, "b": "\u002c"}').rows == [('{"a": 2}', ",")]
 
 
@@ -74,7 +103,7 @@ def test_existing_types_decide(load):
     ("text", "message"),
     [
         ('{"a": 1}\n\n{"a": }\n', "line 3: invalid JSON"),
-        ('{"a": 1}\n{"a": NaN}\n', "line 2: invalid JSON"),
+        ('{"a": 1}\n{"a": NaNa}\n', "line 2: invalid JSON"),
         ('{"a": 1}\n{"a": "\\ud800 and more"}\n', "line 2: invalid JSON"),
         ('{"a": "\\ud83d\\ude00 \\ud83e"}', "ud83e is only half of a surrogate pair"),
         ('{"a": "é"}\n{"a": "\udcff"}\n', "line 2, character 8: invalid byte 0xff"),

@@ -1,0 +1,155 @@
+"""Reads the sheets of Excel and OpenDocument workbooks. A cell gives its stored value, whatever its display format."""
+
+import re
+import zipfile
+from collections.abc import Iterator, Sequence
+from datetime import date, datetime, time, timedelta
+from pathlib import Path
+from typing import Final
+
+from python_calamine import CalamineError, CalamineWorkbook, CellError, SheetVisibleEnum
+
+from exdbsql.shell.importing.copy_text import NULL, encode_lines, escape
+from exdbsql.shell.importing.files.conversion import Columns
+from exdbsql.shell.importing.files.inference import Profile
+from exdbsql.shell.importing.files.reader import chosen_parts
+from exdbsql.shell.importing.files.spellings import SPELLINGS
+from exdbsql.shell.importing.files.table_bounds import filled_rows, find_footer, find_header
+from exdbsql.shell.importing.files.text_file import BLOCK_SIZE, bad_file, open_bytes
+from exdbsql.shell.importing.steps import Chunk, Omission, Options
+
+_TYPES: Final[dict[str, set[type]]] = {
+    "text": {str},
+    "boolean": {bool},
+    "bigint": {int},
+    "numeric": {int, float},
+    "date": {date},
+    "timestamp": {date, datetime},
+    "time": {time},
+    "interval": {time, timedelta},
+}
+_FORMULA_WITHOUT_RESULT: Final = re.compile(rb'<c (?![^>]*t="str")[^>]*><f\b[^<]*(?:</f>)?(?:<v ?/>|<v></v>)?</c>')
+
+
+def read_sheets(path: Path, options: Options, notes: list[Omission]) -> dict[str, "Sheet"]:
+    """The chosen sheet, or else the visible ones, by name. Empty sheets are left out."""
+    sheets = {}
+    try:
+        with open_bytes(path) as file, CalamineWorkbook.from_filelike(file) as book:
+            hidden = {sheet.name for sheet in book.sheets_metadata if sheet.visible != SheetVisibleEnum.Visible}
+            for name in chosen_parts(path, book.sheet_names, options.sheet):
+                place = f'{path}, sheet "{name}"'
+                if name in hidden and options.sheet is None:
+                    notes.append(Omission(place, "skipped, because it is hidden; see --sheet"))
+                    continue
+                cells = book.get_sheet_by_name(name, load_merged_cells=False).iter_rows(preserve_errors=True)
+                rows = [list(map(_plain, row)) for row in cells]
+                if filled_rows(map(_record, rows), options.skip_lines or 0, limit=1):
+                    sheets[name] = Sheet(place, rows, options)
+        if _lacks_results(path):
+            notes.append(
+                Omission(str(path), "formulas without a result are NULL; save the file in a spreadsheet program")
+            )
+    except (CalamineError, zipfile.BadZipFile) as error:
+        hint = "Unpack an archive. Save a workbook as .xlsx or as CSV, without a password."
+        raise bad_file(path, f"cannot read the file as a workbook: {error}", hint) from None
+    return sheets
+
+
+class Sheet:
+    """A `Reader` that holds its cells in memory. Text cells stay text, unless the target has another type."""
+
+    def __init__(self, place: str, rows: list[list[object]], options: Options) -> None:
+        self._place, self._null, self._is_appended = place, options.null, options.append
+        records, skipped = list(map(_record, rows)), options.skip_lines or 0
+        names, start, notes = find_header(filled_rows(records, skipped), skipped, options)
+        count, footer = find_footer(records[start:], sum(map(bool, names)) or len(names), options)
+        self._indexes = [at for at in range(start, start + count) if any(cell is not None for cell in rows[at])]
+        self.row_count = len(self._indexes)
+        if blank := count - self.row_count:
+            notes.append(f"skipped the blank rows ({blank})")
+        self._notes = [Omission(place, note) for note in notes + footer]
+        columns = [(name, [rows[index][at] for index in self._indexes]) for at, name in enumerate(names)]
+        columns = [(name, cells) for name, cells in columns if name or any(cell is not None for cell in cells)]
+        self.names = [name for name, _ in columns]
+        profiles = [Profile(SPELLINGS) for _ in columns]
+        self._columns = Columns(self.names, profiles, options, self.locate)
+        self._cells = [self._values(at, cells) for at, (_, cells) in enumerate(columns)]
+        self.types = [_sql_type(cells) or "text" for cells in self._cells]
+        for profile, cells in zip(profiles, self._cells, strict=True):
+            profile.add(_text_fields(cells), 0)
+
+    def notes(self, types: Sequence[str]) -> Iterator[Omission]:
+        yield from self._notes
+        for at, cells in enumerate(self._cells):
+            if types[at] == "text" and not _sql_type(cells) and not self._is_appended:
+                row = next((row for row, cell in enumerate(cells, 1) if isinstance(cell, str)), 1)
+                reason = "the column is text, because its cells have several types; see --null and --type"
+                yield Omission(self._columns.place(at, row), reason)
+        yield from self._columns.notes(["" if sql_type == "text" else sql_type for sql_type in types])
+
+    def read(self, types: Sequence[str]) -> Iterator[Chunk]:
+        texts = list(map(_text_fields, self._cells))
+        self._columns.convert(self._columns.converters(types) if self.row_count else [], texts, 0)
+        columns = (
+            (field if isinstance(cell, str) else _field(cell) for field, cell in zip(fields, cells, strict=True))
+            for fields, cells in zip(texts, self._cells, strict=True)
+        )
+        return encode_lines(map("\t".join, zip(*columns, strict=True)))
+
+    def locate(self, row: int) -> str:
+        return f"{self._place}, row {self._indexes[row - 1] + 1}"
+
+    def _values(self, at: int, cells: list[object]) -> list[object]:
+        """Replaces errors and the null marker with None."""
+        if self._null is not None:
+            cells = [None if _field(cell) == escape(self._null) else cell for cell in cells]
+        if errors := [row for row, cell in enumerate(cells) if isinstance(cell, CellError)]:
+            reason = f"error cells such as {_field(cells[errors[0]])} are NULL ({len(errors)}); see --null"
+            self._notes.append(Omission(self._columns.place(at, errors[0] + 1), reason))
+        # The library gives only the time of day for a negative day number.
+        times = {cell for cell in cells if isinstance(cell, time)}
+        if times == {time()} or (times and any(isinstance(cell, date) for cell in cells)):
+            reason = "the cell is read as a time; if it is a date before 1900, save the sheet as CSV"
+            self._notes.append(Omission(self._columns.place(at, cells.index(min(times)) + 1), reason))
+        return [None if isinstance(cell, CellError) else cell for cell in cells]
+
+
+def _plain(cell: object) -> object:
+    if isinstance(cell, float) and cell.is_integer() and abs(cell) <= 2**53:
+        return int(cell)
+    return None if cell == "" else cell
+
+
+def _sql_type(cells: Sequence[object]) -> str | None:
+    kinds = {type(cell) for cell in cells if cell is not None}
+    return next((sql_type for sql_type, held in _TYPES.items() if kinds <= held), None)
+
+
+def _field(cell: object) -> str:
+    if isinstance(cell, timedelta):
+        return f"{cell.total_seconds():f} seconds"
+    return NULL if cell is None else escape(cell.value if isinstance(cell, CellError) else str(cell))
+
+
+def _record(row: Sequence[object]) -> str:
+    return "\t".join(map(_field, row))
+
+
+def _text_fields(cells: Sequence[object]) -> list[str]:
+    return [escape(cell) if isinstance(cell, str) else NULL for cell in cells]
+
+
+def _lacks_results(path: Path) -> bool:
+    """Writers such as openpyxl do not compute formulas, and the library reads those cells as empty."""
+    if not zipfile.is_zipfile(path):
+        return False
+    with zipfile.ZipFile(path) as archive:
+        for name in filter(re.compile(r"xl/worksheets/[^/]+\.xml").fullmatch, archive.namelist()):
+            with archive.open(name) as part:
+                text = b""
+                while block := part.read(BLOCK_SIZE):
+                    text = text.rpartition(b"</c>")[2][-BLOCK_SIZE:] + block
+                    if b"<f" in text and _FORMULA_WITHOUT_RESULT.search(text):
+                        return True
+    return False

@@ -1,0 +1,90 @@
+"""The sheets, types and notes of imported workbooks."""
+
+import re
+from datetime import date, datetime, time, timedelta
+
+import openpyxl
+import pytest
+from click.testing import CliRunner
+
+from exdbsql import DataError
+from exdbsql.shell.cli import main
+from imported_files import imported
+
+
+@pytest.fixture
+def save(tmp_path):
+    def run(**sheets):
+        book = openpyxl.Workbook()
+        for name, rows in sheets.items():
+            sheet = book.create_sheet(name)
+            sheet.sheet_state = "hidden" if name == "secret" else "visible"
+            for row in rows:
+                sheet.append(row)
+        book.save(tmp_path / "book.xlsx")
+        return tmp_path / "book.xlsx"
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("cells", "sql_type", "stored", "note"),
+    [
+        ([1, 1.234], "numeric", ["1", "1.234"], ""),
+        (["12", "1,234", "01/02/2024"], "text", ["12", "1,234", "01/02/2024"], ""),
+        ([date(2024, 1, 2), datetime(2024, 1, 2, 3)], "timestamp", ["2024-01-02 00:00:00", "2024-01-02 03:00:00"], ""),
+        ([time(1, 2)], "time", ["01:02:00"], ""),
+        ([timedelta(hours=-30)], "interval", ["-30:00:00"], ""),
+        ([1, "#DIV/0!"], "bigint", ["1", None], 'row 3, column "v": error cells such as #DIV/0! are NULL (1)'),
+        ([1, "n/a"], "text", ["1", "n/a"], 'row 3, column "v": the column is text'),
+        ([1, "=1+1"], "bigint", ["1", None], "formulas without a result"),
+        ([date(1850, 1, 1)], "time", ["00:00:00"], "date before 1900"),
+    ],
+)
+def test_cells(save, cells, sql_type, stored, note):
+    found = imported(save(one=[["id", "v"], *enumerate(cells)]))
+    assert (found.types[1].split()[0], [value for _, value in found.rows]) == (sql_type, stored)
+    assert note in found.notes if note else not found.notes
+
+
+def test_titles_and_footers(save):
+    rows = [[], ["Sales"], ["Year", 2024], ["a", "b", "c"], ["x", 1, 2], ["y", 3, 4], [], ["Made by us"], [None, "ok"]]
+    path = save(one=[[None, *row] for row in rows])
+    found = imported(path)
+    assert (found.columns, found.rows) == (["a", "b", "c"], [("x", "1", "2"), ("y", "3", "4")])
+    assert re.findall('row "(.*)" and 1 more', found.notes) == ["Sales", "Made by us"]
+    assert imported(path, skip_lines=3, skip_footer=2) == found._replace(notes="")
+
+
+def test_data_after_a_blank_row_is_no_footer(save):
+    rows = [[None, "a", "b"], ["x", 1, 2], [], ["y", 3, 4]]
+    assert imported(save(one=rows)).rows == [("x", "1", "2"), ("y", "3", "4")]
+
+
+def test_only_text_cells_follow_local_conventions(save):
+    path = save(one=[["a", "b"], [1.234, date(2024, 1, 2)], ["1.234,5", "03/04/2024"]])
+    with pytest.raises(DataError, match='sheet "one", row 3, column "b".*ambiguous'):
+        imported(path, "a numeric, b date")
+    assert imported(path, "a numeric, b date", date_order="dmy").rows == [
+        ("1.234", "2024-01-02"),
+        ("1234.5", "2024-04-03"),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("options", "code", "output"),
+    [
+        ([], 0, '1  one\n0  two\n.*"secret": skipped'),
+        (["--strict"], 1, "nothing was imported.*hidden"),
+        (["--strict", "--sheet", "secret"], 0, "^1  secret\nImported"),
+        (["--sheet", "2"], 0, "^1  one\nImported"),
+        (["--sheet", "x"], 1, "does not exist.*'One', 'Two'"),
+        (["--table", "t"], 1, "Set --sheet"),
+        (["--delimiter", ";"], 1, "does not apply"),
+    ],
+)
+def test_the_choice_of_sheets(save, tmp_path, options, code, output):
+    path = save(One=[["a"], [1]], Two=[["b"]], secret=[["c"], [3]])
+    result = CliRunner().invoke(main, ["import", str(path), str(tmp_path / "data"), *options])
+    assert result.exit_code == code
+    assert re.search(output, result.output, re.DOTALL)
