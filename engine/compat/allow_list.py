@@ -36,7 +36,7 @@ DropDomain(if_exists,cascade) DropIdentity(if_exists) DropIndex(if_exists,cascad
 DropMaterializedView(if_exists,cascade) DropOwned DropRoles DropSchema(if_exists,cascade)
 DropSequence(if_exists,cascade) DropTable(if_exists,cascade) DropType(if_exists,cascade) DropView(if_exists,cascade)
 ForeignKey(parent_columns,on_delete,on_update,on_delete_columns,match_full,deferrable,initially_deferred,is_valid)
-GrantPrivileges(option,revoke,cascade,has_columns,schemas) GrantRoles(admin,revoke)
+GrantPrivileges(option,revoke,cascade,columns,schemas) GrantRoles(admin,revoke)
 IndexColumn(descending,expression,nulls_swapped,operator_class,inert_collation)
 IndexDef(unique,where,include,nulls_not_distinct)
 NoEffect(relation) ReassignOwned RenameColumn RenameConstraint RenameLabel RenameRole RenameTable RenameType SetDefault

@@ -4,15 +4,18 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.schema.changes.privilege_changes import with_owner, without_grantees
 from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.access import PREDEFINED_ROLES
+from exdbsql.schema.model.access import PREDEFINED_ROLES, SUPERUSER, Access, Acl
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.dependencies import structural_terms
 from exdbsql.schema.model.parts import ACCESS_PARTS, changed_entries, parts_of
 from exdbsql.schema.model.stored_calls import trees
 from exdbsql.schema.model.stored_texts import texts_of
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.structures.persistent_map import PersistentMap
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import children, walk
 
@@ -39,6 +42,7 @@ def level_4_forms(catalog: PrivateCatalog) -> list[str]:
         terms = [*structural_terms(part, key, new)] if new and part in (*ACCESS_PARTS, "policies") else []
         roles = [term[1] for term in terms if term[0] == "role"] + [key] * (part == "roles")
         forms += [f"the role {name}" for name in roles if name in PREDEFINED_ROLES]
+        forms += ["a privilege on a column" for term in terms if (part, term[0]) == ("objects", "column")]
         forms += [_PARTS[part]] if part in _PARTS else []
         forms += [form for one in (texts_of(part, new) if new else ()) for form in _text_forms(one.text)]
     return forms + _geometry(catalog)
@@ -50,6 +54,26 @@ def _geometry(catalog: PrivateCatalog) -> list[str]:
     (folder,) = listing("types", "point")
     names = {*map("type {}".format, folder.types), *map("function {}".format, folder.functions)}
     return [form for form in newer_forms(catalog.base, catalog.dictionary) if form in names]
+
+
+def level_3_access(access: Access) -> Access:
+    """The privileges of a start-up schema without those on columns and those of predefined roles, which level 3 skips."""
+    predefined = list(PREDEFINED_ROLES)
+    for key, acl in access.objects.items():
+        owner, grants = with_owner(acl, SUPERUSER) if acl.owner in predefined else acl
+        whole = frozenset(one for one in grants if not one.column)
+        access = access.with_acl(key, without_grantees(Acl(owner, whole), predefined))
+    roles = PREDEFINED_ROLES.updated(
+        (name, replace(role, member_of={of: admin for of, admin in role.member_of.items() if of not in predefined}))
+        for name, role in access.roles.items()
+        if name not in predefined
+    )
+    defaults = PersistentMap(
+        (scope, frozenset(one for one in grants if one.grantee not in predefined))
+        for scope, grants in access.defaults.items()
+        if scope.role not in predefined
+    )
+    return replace(access, roles=roles, defaults=defaults)
 
 
 def _text_forms(text: str) -> Iterator[str]:

@@ -47,7 +47,7 @@ def role_filter(table: Table, catalog: Catalog, path: SearchPath, command: str, 
     )
     if not conditions:
         return RoleFilter(lambda _, rows: range(len(rows)))
-    for key, privilege, view_owner in context.requirements:
+    for key, privilege, view_owner, _ in context.requirements:  # Privileges on columns do not count for a site.
         dictionary.access.require(view_owner or path.user, key, privilege)
     source = FunctionScan(rel, (Call(kind, False, "rows", "{0}", (Param(kind, False, 0),)),), (width,), "rows", True)
     output = (OutputColumn("number", BIGINT, False),)

@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Final
 
 from exdbsql.cluster.host.node import COMMAND_LIMIT
+from exdbsql.engine.compat.level_3 import level_3_access
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.txn.commits import DefinitionChange, PreparedCommit
@@ -46,6 +47,7 @@ class ClusterSeed:
         self._digest = dictionary.digest()
         self._command: bytes | None = None
         self._cluster_id = 0
+        self._access = self._basic_access = level_3_access(seed.access)
 
     def pending_command(self, engine: Engine, cluster_id: int = 0) -> bytes | None:
         """The command that inserts the data, or None if `engine` is not at the start of a log with these definitions.
@@ -55,6 +57,8 @@ class ClusterSeed:
         """
         if self.data.access.admissions and cluster_id != self._cluster_id:
             self._command, self._cluster_id = None, cluster_id
+        if (access := self.data.access if engine.has_level_4() else self._basic_access) != self._access:
+            self._command, self._access = None, access
         if engine.applied_position:
             self._command = None
         elif self._command is None and engine.dictionary.digest() == self._digest:
@@ -62,7 +66,7 @@ class ClusterSeed:
         return self._command
 
     def _make_command(self, engine: Engine) -> bytes:
-        dictionary, access, sequences = engine.dictionary, self.data.access, self.data.sequences_by_id(engine)
+        dictionary, access, sequences = engine.dictionary, self._access, self.data.sequences_by_id(engine)
         rows = write_set_of(self.data.changes(engine, {TableKind.REPLICATED}), 0)
         made = (
             dictionary if access == INITIAL_ACCESS else dictionary.changed(access=admitted_to(access, self._cluster_id))

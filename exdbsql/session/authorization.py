@@ -12,7 +12,7 @@ from exdbsql.engine.ddl.rebase import follow
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, stored_name, temporary_name
-from exdbsql.schema.model.access import INITIAL_ACCESS, SUPERUSER, Access, ObjectKey, denied
+from exdbsql.schema.model.access import INITIAL_ACCESS, SUPERUSER, Access, ObjectKey, denied, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.row_security import may_see_reported_rows
 from exdbsql.session.transactions.transaction_block import TransactionBlock
@@ -116,12 +116,11 @@ class Authorization:
     def authorize(self, planned: PlannedStatement) -> None:
         """Raise 42501 unless the session may run the statement under the dictionary that it was planned for."""
         self.access()
-        access = planned.dictionary.access
-        for key, privilege, view_owner in planned.statement.requirements:
+        access, user = planned.dictionary.access, self._settings.current_user
+        for key, privilege, view_owner, columns in planned.statement.requirements:
             if view_owner is None:
-                access.require_use(self._settings.current_user, key, privilege)
-            else:
-                access.require(view_owner or self._settings.current_user, key, privilege)
+                access.require_cached(user, schema_key(key.name), "USAGE")
+            access.require(view_owner or user, key, privilege, columns=columns)
 
 
 def _has_other_rights(old: Dictionary, new: Dictionary) -> bool:

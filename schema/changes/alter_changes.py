@@ -30,6 +30,7 @@ from exdbsql.schema.changes.type_rules import require_types
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.counters import check_new_type, fixed_counters
 from exdbsql.schema.model.ddl_actions import (
@@ -212,8 +213,13 @@ def _drop_column(dictionary: Dictionary, table: Table, action: DropColumn) -> Di
         on_conflict=NO_POLICY if table.on_conflict.column == name else table.on_conflict,
     )
     owned = [one.name for one in dictionary.sequences_of(table.name) if one.owned_by == (table.name, name)]
+    access = dictionary.access.with_column_moved(ObjectKey("table", table.name), name, None)
     return with_table(
-        dictionary, made, indexes=dictionary.indexes.without(gone), sequences=dictionary.sequences.without(owned)
+        dictionary,
+        made,
+        indexes=dictionary.indexes.without(gone),
+        access=access,
+        sequences=dictionary.sequences.without(owned),
     )
 
 

@@ -10,6 +10,7 @@ from exdbsql.schema.changes.moves import moved_comments, with_new_names
 from exdbsql.schema.changes.type_rules import require_no_such_type
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import check_name
+from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint, RenameTable
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import with_renamed_column
@@ -36,6 +37,7 @@ def rename_column(dictionary: Dictionary, table: Table, action: RenameColumn) ->
     tables = {child.name: _following(child, table.name, old, new) for child, _ in dictionary.referencing(table.name)}
     tables[table.name] = _renamed(tables.get(table.name, table), old, new)
     return dictionary.changed(
+        access=dictionary.access.with_column_moved(ObjectKey("table", table.name), old, new),
         tables=dictionary.tables.updated(tables),
         indexes=dictionary.indexes.updated(
             (index.name, _renamed_in_index(index, old, new)) for index in dictionary.indexes_of(table.name)

@@ -10,6 +10,7 @@ from exdbsql.schema.changes.moves import moved_comments, with_new_names
 from exdbsql.schema.changes.type_rules import require_no_such_type
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import check_name
+from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.ddl_actions import RenameConstraint
 from exdbsql.schema.model.ddl_statements import AlterIndex, AlterView
 from exdbsql.schema.model.dictionary import Dictionary
@@ -44,7 +45,8 @@ def _rename_view_column(dictionary: Dictionary, view: View, old: str, new: str) 
     defaults = tuple(sorted((new if name == old else name, text) for name, text in view.defaults))
     renamed = replace(view, columns=tuple(new if name == old else name for name in names), defaults=defaults)
     comments = moved_comments(dictionary, {CommentKey("COLUMN", view.name, old): CommentKey("COLUMN", view.name, new)})
-    return dictionary.changed(views=dictionary.views.set(view.name, renamed), comments=comments)
+    access = dictionary.access.with_column_moved(ObjectKey("view", view.name), old, new)
+    return dictionary.changed(views=dictionary.views.set(view.name, renamed), access=access, comments=comments)
 
 
 def rename_relation(dictionary: Dictionary, stmt: Any, kind: str) -> Dictionary:

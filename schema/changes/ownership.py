@@ -96,9 +96,10 @@ def authorize_ddl(dictionary: Dictionary, statement: ddl.DdlStatement, *, may_ad
         access.require(user, schema_key(statement.name), "CREATE")
     if isinstance(statement, ddl.AlterTable) and _switches_keys(dictionary, statement):
         raise denied('permission denied: "RI_ConstraintTrigger" is a system trigger')
-    for parent in parents:
-        if parent in dictionary.tables:
-            access.require(user, ObjectKey("table", parent), "REFERENCES")
+    for foreign in ddl.added_foreign_keys(statement):
+        if (parent := dictionary.tables.get(foreign.parent)) is not None:
+            columns = foreign.parent_columns or (primary.columns if (primary := parent.declared_primary_key) else None)
+            access.require(user, ObjectKey("table", parent.name), "REFERENCES", columns=columns)
 
 
 def adds_relation(dictionary: Dictionary, statement: ddl.AlterTable) -> bool:

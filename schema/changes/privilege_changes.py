@@ -28,8 +28,10 @@ from exdbsql.schema.model.access import (
     DATABASE,
     INITIAL_ACCESS,
     LARGE_OBJECT,
+    ON_COLUMNS,
     PRIVILEGES,
     PUBLIC,
+    SYSTEM_COLUMNS,
     Access,
     Acl,
     DefaultsKey,
@@ -124,9 +126,7 @@ class _Changes(RoleChanges):
                 self.access = action
 
     def _set_acl(self, key: ObjectKey, acl: Acl) -> None:
-        objects = self.access.objects
-        objects = objects.without((key,)) if acl == INITIAL_ACCESS.acl(key) else objects.set(key, acl)
-        self.access = replace(self.access, objects=objects)
+        self.access = self.access.with_acl(key, acl)
 
     def _set_defaults(self, key: DefaultsKey, grants: frozenset[Grant]) -> None:
         defaults = self.access.defaults
@@ -167,8 +167,10 @@ class _Changes(RoleChanges):
     # privileges
 
     def _is_supported(self, action: actions.GrantPrivileges, *kinds: str) -> bool:
-        if action.has_columns:
-            self.notices.append("WARNING: privileges on columns are not supported, skipping")
+        if action.columns and self.is_basic:
+            self.notices.append("WARNING: privileges on columns need ALTER CLUSTER UPGRADE, skipping")
+        elif action.columns and action.kind != "table":
+            raise _invalid("column privileges are only valid for relations")
         if action.kind not in kinds:
             self.notices.append(f"WARNING: privileges on {action.kind.upper()} objects are not supported, skipping")
         return action.kind in kinds
@@ -188,14 +190,12 @@ class _Changes(RoleChanges):
             keys = [self._find(action.kind, name) for name in action.names]
         grantees = self.existing(action.grantees, public=True)
         for key in keys:
-            wanted = _privileges(action, key.kind)
-            grantor, privileges = self._grantor(key, wanted)
-            if len(privileges) < (1 if action.privileges is None else len(wanted)):
-                amount, done = "not all" if privileges else "no", "revoked" if action.revoke else "granted"
-                code = sqlstate.PRIVILEGE_NOT_REVOKED if action.revoke else sqlstate.PRIVILEGE_NOT_GRANTED
-                self.notices.append(Notice(f"WARNING: {amount} privileges were {done} for {key}", code))
             owner, grants = self.access.acl(key)
-            grants = _changed_grants(grants, action, grantor, grantees, privileges)
+            for column, wanted in self._wanted(action, key).items():
+                grantor, privileges = self._grantor(key, column, wanted)
+                if not column or column in dict(action.columns):
+                    self._warn_of_fewer(action, key, column, len(privileges), len(wanted))
+                grants = _changed_grants(grants, action, grantor, grantees, privileges, column)
             kept = _derived_from(owner, grants)
             if kept != grants and not action.cascade:
                 raise ProgrammingError(
@@ -204,6 +204,39 @@ class _Changes(RoleChanges):
                     hint="Use CASCADE to revoke them too.",
                 )
             self._set_acl(key, Acl(owner, kept))
+
+    def _wanted(self, action: actions.GrantPrivileges, key: ObjectKey) -> dict[str, Sequence[str]]:
+        """The privileges by column, with "" for the whole object. A REVOKE on a relation includes its columns."""
+        whole, named = _privileges(action, key.kind), () if self.is_basic else action.columns
+        wanted = {"": set(whole)} if whole or not named else {}
+        for one in self.access.acl(key).grants if action.revoke else ():
+            if one.column and one.privilege in whole:
+                wanted.setdefault(one.column, set(whole).intersection(ON_COLUMNS))
+        known = self._column_names(key) if named else ()
+        for column, privilege in named:
+            if privilege not in ("ALL", *ON_COLUMNS):
+                raise _invalid(f"invalid privilege type {privilege} for column")
+            if column not in known:
+                if key.kind == "table" and column in SYSTEM_COLUMNS:
+                    raise NotSupportedError("privileges on system columns are not supported")
+                message = f'column "{column}" of relation "{key.name}" does not exist'
+                raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN)
+            wanted.setdefault(column, set()).update(ON_COLUMNS if privilege == "ALL" else (privilege,))
+        return {column: sorted(wanted[column]) for column in sorted(wanted)}
+
+    def _column_names(self, key: ObjectKey) -> Sequence[str]:
+        if key.kind == "sequence":
+            raise NotSupportedError("privileges on the columns of a sequence are not supported")
+        if key.kind == "view":
+            return definition_binder().column_names(key.name, self.dictionary)
+        return self.dictionary.tables[key.name].column_names
+
+    def _warn_of_fewer(self, action: actions.GrantPrivileges, key: ObjectKey, column: str, count: int, of: int) -> None:
+        if count < (1 if action.privileges is None or (column, "ALL") in action.columns else of):
+            amount, done = "not all" if count else "no", "revoked" if action.revoke else "granted"
+            code = sqlstate.PRIVILEGE_NOT_REVOKED if action.revoke else sqlstate.PRIVILEGE_NOT_GRANTED
+            target = f'column "{column}" of {key}' if column else key
+            self.notices.append(Notice(f"WARNING: {amount} privileges were {done} for {target}", code))
 
     def _routine_keys(self, action: actions.GrantPrivileges) -> list[ObjectKey]:
         schemas = [require_schema(self.dictionary, name).name for name in action.schemas]
@@ -224,18 +257,20 @@ class _Changes(RoleChanges):
             one in self.dictionary.extensions for one in folders
         )
 
-    def _grantor(self, key: ObjectKey, wanted: Sequence[str]) -> tuple[str, Sequence[str]]:
+    def _grantor(self, key: ObjectKey, column: str, wanted: Sequence[str]) -> tuple[str, Sequence[str]]:
         """The user's role with the most of the wanted grant options, and those options."""
         owner, grants = self.access.acl(key)
         if self.access.owns(self.user, key):
             return owner, wanted
-        self.access.require(self.user, key, *PRIVILEGES[key.kind])
-        options = {(grant.grantee, grant.privilege) for grant in grants if grant.grantable}
+        self.access.require(self.user, key, *(ON_COLUMNS if column else PRIVILEGES[key.kind]), columns=(column,))
+        options = {(one.grantee, one.privilege) for one in grants if one.grantable and one.column in ("", column)}
         roles = self.access.memberships(self.user, inherited=True, database=key.database)
         return max(((role, [p for p in wanted if (role, p) in options]) for role in roles), key=lambda c: len(c[1]))
 
     def _alter_defaults(self, action: actions.AlterDefaults) -> None:
         change = replace(action.change, kind="function") if action.change.kind == "routine" else action.change
+        if change.columns and not self.is_basic:
+            raise _invalid("default privileges cannot be set for columns")
         if not self._is_supported(change, "table", "sequence", "function"):
             return
         grantees, privileges = self.existing(change.grantees, public=True), _privileges(change, change.kind)
@@ -359,14 +394,16 @@ def _changed_grants(
     grantor: str,
     grantees: Sequence[str],
     privileges: Sequence[str],
+    column: str = "",
 ) -> frozenset[Grant]:
     if action.revoke:
-        revoked = {g for g in grants if g.grantor == grantor and g.grantee in grantees and g.privilege in privileges}
+        own = (g for g in grants if (g.grantor, g.column) == (grantor, column))
+        revoked = {g for g in own if g.grantee in grantees and g.privilege in privileges}
         return (grants - revoked) | {grant._replace(grantable=False) for grant in revoked if action.option}
     if action.option and PUBLIC in grantees:
         raise _invalid("grant options can only be granted to roles")
     return _merged(
-        grants | {Grant(to, privilege, grantor, action.option) for to in grantees for privilege in privileges}
+        grants | {Grant(to, privilege, grantor, action.option, column) for to in grantees for privilege in privileges}
     )
 
 
@@ -378,8 +415,12 @@ def _derived_from(owner: str, grants: frozenset[Grant]) -> frozenset[Grant]:
     """The grants that a chain of grant options connects to the owner."""
     kept: frozenset[Grant] = frozenset()
     while True:
-        options = {(grant.grantee, grant.privilege) for grant in kept if grant.grantable}
-        reached = frozenset(g for g in grants if g.grantor == owner or (g.grantor, g.privilege) in options)
+        options = {(grant.grantee, grant.privilege, grant.column) for grant in kept if grant.grantable}
+        reached = frozenset(
+            g
+            for g in grants
+            if g.grantor == owner or any((g.grantor, g.privilege, on) in options for on in ("", g.column))
+        )
         if reached == kept:
             return kept
         kept = reached

@@ -253,7 +253,8 @@ class AccessParser:
     ) -> actions.GrantPrivileges:
         reader = self._reader
         option = revoke and reader.accept("grant", "option", "for")
-        words = self._list(self._privilege)
+        listed = reader.list_of(lambda _: self._privilege())
+        words = tuple("" if columns else word for word, columns in listed)
         # MAINTAIN, in dumps of PostgreSQL 17, covers only statements that have no effect.
         privileges = None if words == ("ALL",) else tuple(word for word in words if word not in ("", "MAINTAIN"))
         reader.expect("on")
@@ -272,20 +273,18 @@ class AccessParser:
             option,
             revoke,
             cascade,
-            "" in words,
+            tuple((column, word) for word, columns in listed for column in columns),
             self._schemas,
             tuple(self._routines),
         )
 
-    def _privilege(self) -> str:
-        """A privilege in upper case, or "" for one on columns."""
+    def _privilege(self) -> tuple[str, tuple[str, ...]]:
+        """A privilege in upper case, and its columns."""
         word = self._reader.expect_one_of("all", *_PRIVILEGES, expected="a privilege")
         if word == "all":
             self._reader.accept("privileges")
-        if self._reader.next_is("("):
-            read_column_names(self._reader)
-            return ""
-        return "TEMPORARY" if word == "temp" else word.upper()
+        columns = read_column_names(self._reader) if self._reader.next_is("(") else ()
+        return "TEMPORARY" if word == "temp" else word.upper(), columns
 
     def _objects(self) -> tuple[str, tuple[str, ...] | None]:
         reader = self._reader

@@ -4,7 +4,7 @@ This part is replicated and stored with the definitions. It is absent from their
 makes a schema file differ from a database.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import field
 from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
@@ -21,6 +21,7 @@ from exdbsql.schema.lexer.stored_names import (
     stored_name,
 )
 from exdbsql.schema.model.admissions import Admission, admission_from_wire, admission_to_wire
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.structures.persistent_map import PersistentMap, persistent
 
@@ -37,6 +38,9 @@ SIGNATURE_SEPARATOR: Final = "\x00"
 """In the key of a routine, stands between its stored name and its signature. No name contains it."""
 
 _TABLE: Final = ("INSERT", "SELECT", "UPDATE", "DELETE", "TRUNCATE", "REFERENCES", "TRIGGER")
+ON_COLUMNS: Final = ("INSERT", "SELECT", "UPDATE", "REFERENCES")
+SYSTEM_COLUMNS: Final = ("tableoid", "cmax", "xmax", "cmin", "xmin", "ctid")
+"""They have the numbers -6 to -1, and only the privileges of their table."""
 PRIVILEGES: Final[Mapping[str, tuple[str, ...]]] = {
     "table": _TABLE,
     "view": _TABLE,
@@ -100,12 +104,13 @@ def language_key(database: str, language: str) -> ObjectKey:
 
 
 class Grant(NamedTuple):
-    """One entry of an access control list."""
+    """One entry of an access control list. Without `column`, it is for the whole object."""
 
     grantee: str
     privilege: str
     grantor: str
     grantable: bool = False
+    column: str = ""
 
 
 class Acl(NamedTuple):
@@ -119,12 +124,13 @@ class Requirement(NamedTuple):
     """A privilege that a statement needs.
 
     `role` is None for a relation that the statement names. For one that a view reads, it is the view's owner, or "" if
-    the view uses the privileges of the current user.
+    the view uses the privileges of the current user. `columns` is as in `Access.allows`. It grows during binding.
     """
 
     key: ObjectKey
     privilege: str
     role: str | None = None
+    columns: Collection[str] | None = None
 
 
 class DefaultsKey(NamedTuple):
@@ -295,6 +301,18 @@ class Access:
             return self.objects[key]
         return initial_acl(key.kind, SUPERUSER, key.name) if key.kind == "schema" else _INITIAL[key.kind]
 
+    def with_acl(self, key: ObjectKey, acl: Acl) -> "Access":
+        """A copy in which an object has another owner and list."""
+        is_initial = acl == INITIAL_ACCESS.acl(key)
+        return replace(self, objects=self.objects.without((key,)) if is_initial else self.objects.set(key, acl))
+
+    def with_column_moved(self, key: ObjectKey, old: str, new: str | None) -> "Access":
+        """The privileges after a column was renamed or, if `new` is None, dropped."""
+        owner, grants = self.acl(key)
+        moved = {one for one in grants if one.column == old}
+        kept = (grants - moved) | {one._replace(column=new) for one in moved if new}
+        return self.with_acl(key, Acl(owner, kept)) if moved else self
+
     def default_grants(self, key: DefaultsKey) -> frozenset[Grant]:
         """The default privileges of one scope. Those of a schema add to the global ones."""
         return self.defaults.get(key, frozenset() if bare_name(key.schema) else initial_acl(key.kind, key.role).grants)
@@ -303,20 +321,35 @@ class Access:
         """Whether a role has the rights of the object's owner."""
         return self.is_member(name, self.acl(key).owner, inherited=True, database=key.database)
 
-    def allows(self, name: str, key: ObjectKey, *privileges: str, grantable: bool = False) -> bool:
-        """Whether a role has at least one of the privileges."""
+    def allows(
+        self,
+        name: str,
+        key: ObjectKey,
+        *privileges: str,
+        grantable: bool = False,
+        columns: Collection[str] | None = None,
+    ) -> bool:
+        """Whether a role has at least one of the privileges on an object.
+
+        Privileges on columns count only with `columns`. Each of these needs one. If it is empty, any column suffices.
+        The name "" stands for something that needs the privilege on the whole relation.
+        """
         if self.is_superuser(name) or (grantable and self.owns(name, key)):
             return True
         grantees = [PUBLIC, *self.memberships(name, inherited=True, database=key.database)]
         predefined = () if grantable else (one for one in grantees if one in _PREDEFINED_IDS)
         if any(_is_implied(role, key, privilege) for role in predefined for privilege in privileges):
             return True
-        grants = self.acl(key).grants
-        return any(g.privilege in privileges and g.grantee in grantees and g.grantable >= grantable for g in grants)
+        held = {
+            g.column
+            for g in self.acl(key).grants
+            if g.privilege in privileges and g.grantee in grantees and g.grantable >= grantable
+        }
+        return "" in held or (columns is not None and bool(held) and held.issuperset(columns))
 
-    def require(self, name: str, key: ObjectKey, *privileges: str) -> None:
-        """Raise 42501 unless a role has at least one of the privileges."""
-        if not self.allows(name, key, *privileges):
+    def require(self, name: str, key: ObjectKey, *privileges: str, columns: Collection[str] | None = None) -> None:
+        """Raise 42501 unless `allows` is true."""
+        if not self.allows(name, key, *privileges, columns=columns):
             raise denied(f"permission denied for {key}")
 
     def require_use(self, name: str, key: ObjectKey, *privileges: str) -> None:
@@ -344,8 +377,8 @@ INITIAL_ACCESS: Final = Access()
 def access_to_wire(access: Access) -> list[Any]:
     """Convert to plain lists. The result contains the verifiers and must not reach a client."""
     roles = [role_to_wire(role) for name, role in sorted(access.roles.items()) if role != PREDEFINED_ROLES.get(name)]
-    objects = sorted([*key, acl.owner, _lists(acl.grants)] for key, acl in access.objects.items())
-    defaults = sorted([*key, _lists(grants)] for key, grants in access.defaults.items())
+    objects = sorted([*key, acl.owner, grants_to_wire(acl.grants)] for key, acl in access.objects.items())
+    defaults = sorted([*key, grants_to_wire(grants)] for key, grants in access.defaults.items())
     admissions = map(admission_to_wire, sorted(access.admissions.values()))
     return [roles, objects, defaults, access.next_role_id, _lists(access.view_options), *admissions]
 
@@ -359,12 +392,22 @@ def access_from_wire(packed: Any) -> Access:
     roles, objects, defaults, next_role_id, view_options, *admissions = packed
     return Access(
         PREDEFINED_ROLES.updated((role.name, role) for role in map(role_from_wire, roles)),
-        PersistentMap((ObjectKey(*key), Acl(owner, frozenset(map(Grant._make, of)))) for *key, owner, of in objects),
-        PersistentMap((DefaultsKey(*key), frozenset(map(Grant._make, grants))) for *key, grants in defaults),
+        PersistentMap((ObjectKey(*key), Acl(owner, grants_from_wire(of))) for *key, owner, of in objects),
+        PersistentMap((DefaultsKey(*key), grants_from_wire(grants)) for *key, grants in defaults),
         int(next_role_id),
         frozenset(map(tuple, view_options)),
         PersistentMap((one.node_id, one) for one in map(admission_from_wire, admissions)),
     )
+
+
+def grants_to_wire(grants: Iterable[Grant]) -> list[list[Any]]:
+    """Convert to plain lists. Only a grant on a column has the last field."""
+    return _lists(one if one.column else one[:-1] for one in grants)
+
+
+def grants_from_wire(packed: Any) -> frozenset[Grant]:
+    """The inverse of `grants_to_wire`."""
+    return frozenset(Grant(*one) for one in packed)
 
 
 def role_to_wire(role: Role) -> list[Any]:

@@ -61,7 +61,8 @@ class GrantPrivileges:
     Attributes:
         names: the objects, or None for all of this kind in `schemas`.
         routines: the objects in the place of `names`, if they are routines.
-        privileges: None for ALL. Privileges on columns are omitted and set `has_columns`.
+        privileges: those on the whole objects, or None for ALL.
+        columns: pairs of a column and a privilege on it, which may be "ALL".
         option: WITH GRANT OPTION, or GRANT OPTION FOR.
     """
 
@@ -72,7 +73,7 @@ class GrantPrivileges:
     option: bool = False
     revoke: bool = False
     cascade: bool = False
-    has_columns: bool = False
+    columns: tuple[tuple[str, str], ...] = ()
     schemas: tuple[str, ...] = ()
     routines: tuple[RoutineName, ...] = ()
 

@@ -126,6 +126,7 @@ def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
             yield from _role_terms(value.owner, value.grants)
         case "objects":
             yield key.kind if key.kind in ("schema", "database", "extension") else "name", key.name
+            yield from sorted({("column", key.name, one.column) for one in value.grants if one.column})
             yield from _role_terms(value.owner, value.grants)
         case "defaults":
             yield ("schema", key.schema) if bare_name(key.schema) else ("database", split_name(key.schema)[0])

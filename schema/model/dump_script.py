@@ -201,11 +201,15 @@ def _loadable(table: Table) -> Table:
 
 def _changes(target: str, initial: frozenset[Grant], wanted: frozenset[Grant]) -> Iterator[str]:
     """The statements that lead from one list to another. The owner becomes the grantor of every privilege."""
-    before, after = ({(one.grantee, one.privilege, one.grantable) for one in grants} for grants in (initial, wanted))
+    before, after = ({(one.grantee, _privilege(one), one.grantable) for one in grants} for grants in (initial, wanted))
     for grantee, privilege, _ in sorted(before - after):
         yield f"REVOKE {privilege} ON {target} FROM {_grantee(grantee)};"
     for grantee, privilege, is_grantable in sorted(after - before):
         yield f"GRANT {privilege} ON {target} TO {_grantee(grantee)}{' WITH GRANT OPTION' if is_grantable else ''};"
+
+
+def _privilege(grant: Grant) -> str:
+    return f"{grant.privilege} ({quote_name(grant.column)})" if grant.column else grant.privilege
 
 
 def _grantee(name: str) -> str:

@@ -7,18 +7,21 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from exdbsql.schema.model import wire
-from exdbsql.schema.model.access import Acl, DefaultsKey, Grant, ObjectKey, role_from_wire, role_to_wire
+from exdbsql.schema.model.access import (
+    Acl,
+    DefaultsKey,
+    ObjectKey,
+    grants_from_wire,
+    grants_to_wire,
+    role_from_wire,
+    role_to_wire,
+)
 from exdbsql.schema.model.admissions import admission_from_wire, admission_to_wire
 from exdbsql.schema.model.extensions import Extension
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.routine_wire import definitions_to_wire, routines_from_wire, triggers_from_wire
 from exdbsql.schema.model.table import CommentKey
 from exdbsql.schema.types.sql_types import SqlType
-
-
-def _grants(packed: Any) -> frozenset[Grant]:
-    return frozenset(map(Grant._make, packed))
-
 
 _KEYS: Final[dict[str, Callable[..., Any]]] = {
     "comments": CommentKey,
@@ -42,8 +45,8 @@ _TO_WIRE: Final[dict[str, Callable[[Any], Any]]] = {
     "extensions": list,
     "roles": role_to_wire,
     "admissions": admission_to_wire,
-    "objects": lambda acl: [acl.owner, sorted(map(list, acl.grants))],
-    "defaults": lambda grants: sorted(map(list, grants)),
+    "objects": lambda acl: [acl.owner, grants_to_wire(acl.grants)],
+    "defaults": grants_to_wire,
     "view_options": bool,
     **{name: part.to_wire for name, part in OPTIONAL_PARTS.items()},
 }
@@ -60,8 +63,8 @@ _FROM_WIRE: Final[dict[str, Callable[[Any], Any]]] = {
     "extensions": Extension._make,
     "roles": role_from_wire,
     "admissions": admission_from_wire,
-    "objects": lambda packed: Acl(packed[0], _grants(packed[1])),
-    "defaults": _grants,
+    "objects": lambda packed: Acl(packed[0], grants_from_wire(packed[1])),
+    "defaults": grants_from_wire,
     "view_options": bool,
     **{name: part.from_wire for name, part in OPTIONAL_PARTS.items()},
 }

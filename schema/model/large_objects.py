@@ -37,7 +37,7 @@ class LargeObject(NamedTuple):
     @property
     def roles(self) -> set[int]:
         """The OIDs of the owner, the grantees and the grantors."""
-        grants = map(Grant._make, unpack_tuples(self.grants)) if self.grants else ()
+        grants = [Grant(*one) for one in unpack_tuples(self.grants)] if self.grants else ()
         return {self.owner, *(int(role) for one in grants for role in (one.grantee, one.grantor))}
 
     def acl(self, access: Access) -> Acl:

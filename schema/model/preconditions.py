@@ -246,6 +246,9 @@ def _rights(dictionary: Dictionary, role: str, key: ObjectKey) -> frozenset[str]
     if role not in access.roles:
         return frozenset()
     rights = {privilege for privilege in _NEEDED_BY_DDL if access.allows(role, key, privilege)}
+    for column in {one.column for one in access.acl(key).grants if one.column and one.privilege == "REFERENCES"}:
+        if "REFERENCES" not in rights and access.allows(role, key, "REFERENCES", columns=(column,)):
+            rights.add(f"REFERENCES {column}")
     rights |= access.roles[role].attributes & {"superuser", "createrole", "createdb"}
     rights |= {f"member of {of}" for of in access.memberships(role)}
     return frozenset(rights | {"owner"} if access.owns(role, key) and _exists(dictionary, key) else rights)

@@ -19,11 +19,10 @@ def is_restricted(dictionary: Dictionary, table: str, role: str) -> bool:
     return security.is_forced or not access.owns(role, ObjectKey("table", table))
 
 
-def may_read_all_rows(dictionary: Dictionary, table: str, role: str) -> bool:
-    """Whether a role may see values that do not pass through a plan, such as statistics."""
-    return dictionary.access.allows(role, ObjectKey("table", table), "SELECT") and not is_restricted(
-        dictionary, table, role
-    )
+def may_read_all_rows(dictionary: Dictionary, table: str, role: str, columns: tuple[str, ...] | None = None) -> bool:
+    """Whether a role may see values that do not pass through a plan, such as statistics. See `Access.allows`."""
+    is_granted = dictionary.access.allows(role, ObjectKey("table", table), "SELECT", columns=columns)
+    return is_granted and not is_restricted(dictionary, table, role)
 
 
 def may_see_reported_rows(dictionary: Dictionary, table: str, role: str) -> bool:

@@ -101,7 +101,9 @@ _ROLES = _Kind(
 )
 _PRIVILEGES = _Kind(
     "relation",
-    f"SELECT {_SHOWN} AS relation, pg_get_userbyid(relowner) AS owner, array_to_string(relacl, ', ') AS privileges "
+    f"SELECT {_SHOWN} AS relation, pg_get_userbyid(relowner) AS owner, array_to_string(relacl, ', ') AS privileges, "
+    "(SELECT string_agg(attname || ': ' || array_to_string(attacl, ', '), '; ' ORDER BY attnum) "
+    "FROM pg_attribute WHERE attrelid = c.oid) AS column_privileges "
     f"FROM {_RELATIONS} WHERE relkind NOT IN ('i', 'I', 'c') AND {_IS_USERS} ORDER BY 1",
 )
 _COMPOSITES = f"SELECT {_SHOWN} AS type FROM {_RELATIONS} WHERE relkind = 'c' ORDER BY 1"

@@ -17,8 +17,12 @@ NEWER = (
     "CREATE DOMAIN region AS box",
     "CREATE VIEW measured AS SELECT area('1,1,0,0')",
     "CREATE FUNCTION first_of(p point) RETURNS float8 LANGUAGE sql AS 'SELECT p[0]'",
+    "CREATE POLICY y ON t TO pg_monitor USING (true)",
     "CREATE VIEW listed AS SELECT relid FROM pg_get_publication_tables('p')",
 )
+GRANTS = "GRANT DELETE, UPDATE (n) ON t TO ann, pg_monitor", "GRANT pg_read_all_data TO ann"
+GRANTED = """SELECT has_table_privilege('ann', 't', 'DELETE'), has_column_privilege('ann', 't', 'n', 'UPDATE'),
+    has_table_privilege('ann', 't', 'SELECT')"""
 FULL, IDENTITY = "ALTER TABLE t REPLICA IDENTITY FULL", "SELECT relreplident FROM pg_class WHERE oid = 't'::regclass"
 
 
@@ -26,7 +30,9 @@ FULL, IDENTITY = "ALTER TABLE t REPLICA IDENTITY FULL", "SELECT relreplident FRO
 def test_they_are_refused_beside_the_release_and_work_after_the_upgrade(tmp_path):
     cluster = released.MixedCluster(tmp_path)
     cluster.commit, cluster.upgraded = released.LEVEL_3_COMMIT, {0, 1}
-    cluster.initialize(loopback.free_ports(6).start, SCHEMA + FULL, is_disk=True)
+    cluster.initialize(
+        loopback.free_ports(6).start, SCHEMA + ";".join(("CREATE ROLE ann", *GRANTS, FULL)), is_disk=True
+    )
 
     def run(node, *statements):
         with cluster.connect(node) as con:
@@ -45,9 +51,11 @@ def test_they_are_refused_beside_the_release_and_work_after_the_upgrade(tmp_path
         run(0, "CREATE TABLE g (a int, b int GENERATED ALWAYS AS (a) STORED)", "INSERT INTO g VALUES (1)")
         run(0, "ALTER TABLE g ALTER b SET EXPRESSION AS (-a), ADD at timestamp DEFAULT 'now()'")
         assert run(2, "INSERT INTO g VALUES (2)", "SELECT sum(b), count(DISTINCT at) FROM g") == [(-3, 1)]
+        assert run(0, *GRANTS, GRANTED) == run(2, GRANTED) == [(True, False, False)]
         cluster.upgrade(2)
         assert run(0, FULL, IDENTITY) == [("d",)]
-        run(0, "ALTER CLUSTER UPGRADE", *NEWER, FULL)
+        run(0, "ALTER CLUSTER UPGRADE", *NEWER, FULL, *GRANTS)
+        assert run(2, GRANTED) == [(True, True, True)]
         assert run(2, IDENTITY) == [("f",)]
         assert run(2, "TABLE v UNION TABLE namesakes") == [(1,)]
     finally:

@@ -14,3 +14,16 @@ def test_alter_table_needed_ownership_but_no_create_privilege():
     assert replay_text(database, "AS ROLE exdb ALTER TABLE t OWNER TO ann") is None
     assert replay_text(database, add) is None
     assert database.dictionary.access.acl(ObjectKey("sequence", "t_s_seq")).owner == "ann"
+
+
+def test_columns_and_predefined_roles_were_skipped():
+    database, key = Database(Dictionary()), ObjectKey("table", "t")
+    for text in (
+        "CREATE ROLE ann",
+        "CREATE TABLE t (id int)",
+        "GRANT pg_read_all_data TO ann",
+        "GRANT DELETE, SELECT (id, absent) ON t TO ann",
+    ):
+        assert replay_text(database, f"AS ROLE exdb {text}") is None
+    access = database.dictionary.access
+    assert access.allows("ann", key, "DELETE") and not access.allows("ann", key, "SELECT", columns=())

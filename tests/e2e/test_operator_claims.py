@@ -164,12 +164,6 @@ def test_refused_even_to_a_superuser(con, sql, expected):
     assert sqlstate(con, sql) == expected
 
 
-def test_a_privilege_on_a_column_grants_nothing(con):
-    con.execute("GRANT SELECT (a) ON t TO r")
-    con.execute("SET ROLE r")
-    assert sqlstate(con, "SELECT a FROM t") == "42501"
-
-
 def test_exdb_reads_a_view_whose_owner_lacks_privileges(con):
     con.execute("CREATE VIEW v AS TABLE t")
     con.execute("ALTER VIEW v OWNER TO r")

@@ -29,12 +29,13 @@ class _Figures(NamedTuple):
 
 
 def pg_stats(source: CatalogSource, transaction: Any) -> Rows:
-    """The columns of the tables whose rows the role may all read."""
+    """The columns that the role may read in all rows."""
     for name, table in source.tables.items():
-        if may_read_all_rows(source.dictionary, name, source.role):
+        if may_read_all_rows(source.dictionary, name, source.role, ()):
             common = row(schemaname=source.schema(name), tablename=bare_name(name), inherited=False)
             for at, figures in enumerate(_of_table(source, transaction, table)):
-                yield row(**common, attname=table.columns[at].name, **figures._asdict())
+                if may_read_all_rows(source.dictionary, name, source.role, (table.columns[at].name,)):
+                    yield row(**common, attname=table.columns[at].name, **figures._asdict())
 
 
 def pg_statistic(source: CatalogSource, transaction: Any) -> Rows:

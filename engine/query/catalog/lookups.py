@@ -19,12 +19,13 @@ from exdbsql.engine.query.catalog.exclusions import exclusion_definition, exclus
 from exdbsql.engine.query.catalog.object_descriptions import described_relation, descriptions_in
 from exdbsql.engine.query.catalog.partition_functions import PartitionLookups
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
-from exdbsql.engine.query.catalog.relations import descriptions
+from exdbsql.engine.query.catalog.relations import descriptions, relation_columns
 from exdbsql.engine.query.catalog.schema_objects import ObjectFunctions
 from exdbsql.engine.query.catalog.source import CatalogSource, array
 from exdbsql.engine.txn.system.large_objects import LargeObjects
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.declarations import (
+    stored_system_relation,
     system_row_types,
 )
 from exdbsql.schema.errors import DataError, ProgrammingError
@@ -34,6 +35,7 @@ from exdbsql.schema.model.oids import FIRST_USER_OID, RESERVED_DATABASES
 from exdbsql.schema.model.publications import publication_name
 from exdbsql.schema.model.published import find_publication, is_publishable
 from exdbsql.schema.model.row_security import is_restricted
+from exdbsql.schema.model.row_types import system_columns
 from exdbsql.schema.model.table import IndexDef, Table
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_NAMES
 from exdbsql.schema.values.array import Array
@@ -57,6 +59,11 @@ class Lookups(PartitionLookups, ObjectFunctions):
     def _index(self, relation: int | str) -> IndexDef | None:
         name = self.relation(relation)
         return self._source.about(self._source.oid_of.relation(name)).indexes.get(name)
+
+    def column_names(self, name: str) -> list[str]:
+        """The columns of the relation with a stored name."""
+        system, source = stored_system_relation(name), self._source.about(self._source.oid_of.relation(name))
+        return [one.name for one in (system_columns(system) if system else relation_columns(source, name))]
 
     def format_type(self, oid: int | None, modifier: int | None) -> str | None:
         """A type as DDL writes it."""

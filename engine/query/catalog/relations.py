@@ -107,7 +107,8 @@ def _index_columns(source: CatalogSource, index: IndexDef) -> list[Column]:
     return keys + [plain[name] for name in index.include]
 
 
-def _columns(source: CatalogSource, name: str) -> Iterable[Column]:
+def relation_columns(source: CatalogSource, name: str) -> Iterable[Column]:
+    """The columns of a relation of any kind."""
     if name in source.indexes:
         return _index_columns(source, source.indexes[name])
     return SEQUENCE_COLUMNS if name in source.sequences else source.columns(name)
@@ -117,13 +118,14 @@ def pg_attribute(source: CatalogSource) -> Rows:
     """The rows of ``pg_attribute``."""
     for oid, name in source.relations.items():
         is_partition = name in source.tables and source.tables[name].partition_of is not None
-        for number, column in enumerate(_columns(source, name), 1):
+        lists = roles.column_acl_items(source.access, ObjectKey("view" if name in source.views else "table", name))
+        for number, column in enumerate(relation_columns(source, name), 1):
             t = type_row(source, source.oid_of.type(column.domain or column.type))
             yield row(
                 attrelid=oid, attname=column.name, atttypid=t["oid"], attstattarget=-1, attlen=t["typlen"],
                 attnum=number, attndims=int(column.type.is_array), attcacheoff=-1,
                 atttypmod=-1 if t["typtype"] == "d" else oids.type_modifier(column.type), attbyval=t["typbyval"],
-                attalign=t["typalign"], attstorage=t["typstorage"], attcompression="",
+                attalign=t["typalign"], attstorage=t["typstorage"], attcompression="", attacl=lists.get(column.name),
                 attnotnull=is_required(source.tables.get(name), column),
                 atthasdef=bool(column.default or column.generated), attidentity=_IDENTITIES[column.identity],
                 attgenerated=column.generation_kind[:1], attislocal=not is_partition, attinhcount=int(is_partition),

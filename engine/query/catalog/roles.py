@@ -1,6 +1,7 @@
 """Builds the catalog relations and columns that show roles and privileges."""
 
 from collections.abc import Iterable
+from itertools import groupby
 from typing import Any, Final
 
 from exdbsql.engine.query.catalog import oids
@@ -41,8 +42,15 @@ def owner_id(access: Access, key: ObjectKey) -> int:
 
 def acl_items(access: Access, key: ObjectKey) -> Array | None:
     """An object's list in the text form of ``aclitem``, or None for the initial list."""
-    acl = access.acl(key)
-    return None if acl.grants == _built_in_grants(key.kind, acl.owner) else _items(acl.grants)
+    owner, grants = access.acl(key)
+    whole = {one for one in grants if not one.column}
+    return None if whole == _built_in_grants(key.kind, owner) else _items(whole)
+
+
+def column_acl_items(access: Access, key: ObjectKey) -> dict[str, Array]:
+    """The list of each column of a relation that has one."""
+    grants = sorted((one for one in access.acl(key).grants if one.column), key=lambda one: one.column)
+    return {column: _items(own) for column, own in groupby(grants, lambda one: one.column)}
 
 
 def _built_in_grants(kind: str, owner: str) -> set[Grant]:

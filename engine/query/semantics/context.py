@@ -4,8 +4,9 @@ The parameter tuple holds the lifted literals in text order, followed by the use
 plan depends on its value, as in ORDER BY 1, numeric(10,2) or a LIKE range. Pinned literals are part of the cache key.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import field
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from exdbsql.engine.query.functions.relative_dates import relative_date
@@ -347,10 +348,8 @@ class StatementContext:
         self.tables.update(inner.tables)
         self.requirements += [one._replace(role=inner.role) if one.role is None else one for one in inner.requirements]
 
-    def take_over(self, inner: "StatementContext", view: View, *, is_read: bool = True) -> None:
+    def take_over(self, inner: "StatementContext", view: View) -> None:
         """Like `adopt`, for the context of a view."""
-        if is_read:
-            self.require(view, "SELECT")
         if (view.name, "security_barrier") in self.dictionary.access.view_options:
             self.concealed.update(inner.tables)
         self.adopt(inner)
@@ -361,15 +360,19 @@ class StatementContext:
         is_invoker = (view.name, "security_invoker") in access.view_options
         return "" if is_invoker else access.acl(ObjectKey("view", view.name)).owner
 
-    def require(self, relation: Table | View, privilege: str, role: str | None = None) -> None:
-        """Record a privilege that the statement needs, or with `role` that a view needs."""
+    def require(
+        self, relation: Table | View, privilege: str, role: str | None = None, columns: Collection[str] | None = None
+    ) -> None:
+        """Record a `Requirement` of the statement, or with `role` of a view."""
         if privilege != "SELECT" and isinstance(relation, Table) and relation.query is not None:
             raise self.error(None, f'cannot change materialized view "{relation.name}"', sqlstate.WRONG_OBJECT_TYPE)
-        needed = Requirement(
-            ObjectKey("view" if isinstance(relation, View) else "table", relation.name), privilege, role
-        )
-        if needed not in self.requirements:
-            self.requirements.append(needed)
+        key = ObjectKey("view" if isinstance(relation, View) else "table", relation.name)
+        self.requirements.append(Requirement(key, privilege, role, columns))
+
+    def require_reads(self, relation: Table | View, names: Sequence[str]) -> Callable[[int | None], None]:
+        """Require SELECT on a relation with the columns `names`. Return the `on_read` of its source."""
+        self.require(relation, "SELECT", columns=(read := set[str]()))
+        return partial(note_read, read, names)
 
     # names and errors
 
@@ -424,6 +427,11 @@ class StatementContext:
         if error.position is None:
             error.position, error.statement = _position_of(node), self.text
         raise error
+
+
+def note_read(read: set[str], names: Sequence[str], position: int | None) -> None:
+    """Add a column to those that need SELECT. None is a system column, which needs it on the whole relation."""
+    read.add("" if position is None else names[position])
 
 
 def _position_of(node: syntax.Node | None) -> int | None:

@@ -45,6 +45,7 @@ class Source:
 
     Attributes:
         optional: an outer join may find no row of it, which makes all its columns nullable.
+        on_read: records the privilege for each column that the statement refers to (`note_read`).
         marker: a column that is NULL exactly if the outer join found no row.
         is_scalar: it is a function of single values. Its alias then stands for the value instead of a row.
         joined: the columns, if it is the alias of a join, whose `rel` no plan node provides, or a view being changed.
@@ -64,7 +65,7 @@ class Source:
     table: Table | None = None
     optional: bool = False
     schemas: tuple[str, ...] = ("public", TEMPORARY_SCHEMA)
-    on_read: Callable[[], None] | None = None
+    on_read: Callable[[int | None], None] | None = None
     marker: Column | None = None
     is_scalar: bool = False
     joined: Sequence[Visible] | None = None
@@ -94,7 +95,7 @@ class Source:
     def column(self, index: int) -> Expr:
         """The expression for a column that the statement refers to."""
         if self.on_read is not None:
-            self.on_read()
+            self.on_read(index)
         return self.implicit_column(index) if self.joined is None else self.joined[index].expr()
 
     def origin(self, index: int, oid_of: Oids) -> Origin | None:
@@ -335,7 +336,7 @@ def renamed(context: StatementContext, names: Sequence[str], alias: syntax.Alias
 
 def joined_source(alias: str, rel: int, columns: Sequence[Visible], names: Sequence[str]) -> Source:
     """The source that the alias of a join or of its USING clause names."""
-    types = tuple(column.expr().type for column in columns)
+    types = tuple(one.expr().type if one.source is None else one.source.types[one.index] for one in columns)
     return Source(alias, rel, tuple(names), types, [True] * len(types), schemas=(), joined=columns)
 
 

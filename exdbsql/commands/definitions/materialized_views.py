@@ -152,7 +152,7 @@ def _query_rows(
     access = transaction.below.access
     owner = access.acl(ObjectKey("table", view.name)).owner
     for needed in query.statement.requirements:
-        access.require(needed.role or owner, needed.key, needed.privilege)
+        access.require(needed.role or owner, needed.key, needed.privilege, columns=needed.columns)
     positions = column_positions([column.name for column in query.statement.columns or ()], view.column_names)
     columns = list(zip(positions, view.column_types, strict=True))
     found = [column.type for column in query.statement.columns or ()]

@@ -76,7 +76,9 @@ def _grants(target: Target) -> set[tuple[str, str]]:
     """Returns the relations with each privilege on them, except the owner's."""
     rows = target.query(
         "SELECT nspname, relname, grantee || ' ' || privilege_type "
-        f"FROM {RELATIONS_SQL}, aclexplode(relacl) WHERE grantee <> relowner"
+        f"FROM {RELATIONS_SQL}, aclexplode(relacl) WHERE grantee <> relowner "
+        "UNION ALL SELECT nspname, relname, grantee || ' ' || privilege_type || ' ' || attname "
+        f"FROM {RELATIONS_SQL} JOIN pg_attribute ON attrelid = c.oid, aclexplode(attacl)"
     )
     return {(qualified(Name(schema, name)), privilege) for schema, name, privilege in rows}
 

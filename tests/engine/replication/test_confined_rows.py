@@ -98,6 +98,9 @@ def test_a_change_of_a_policy_or_its_inputs_applies_to_old_rows(chain):
         ("INSERT INTO shown VALUES ('secret')", ["a", "secret"], 1),
         ("CREATE OR REPLACE FUNCTION lucky(n int) RETURNS bool IMMUTABLE RETURN n = 2", ["b", "secret"], 1),
         ("REVOKE SELECT ON t FROM sites", [], 0),
+        ("GRANT SELECT (id) ON t TO sites", [], 0),
+        ("GRANT pg_read_all_data TO sites", ["b", "secret"], 2),
+        ("REVOKE pg_read_all_data FROM sites", [], 0),
     ]:
         net.everywhere(sql)
         assert sum(net.gather(1, 0).travelled.values()) == sent

@@ -122,7 +122,7 @@ def test_unknown_roles_give_a_warning(auto):
         auto.execute(sql)
         assert auto.take_notices() == ['WARNING: role "app" does not exist, skipping']
     auto.execute("GRANT SELECT(id),UPDATE(id) ON TABLE public.cup TO PUBLIC")
-    assert auto.take_notices() == ["WARNING: privileges on columns are not supported, skipping"]
+    assert auto.take_notices() == []
     auto.execute("SET client_min_messages = error")
     auto.execute("GRANT a TO b")
     auto.execute("COMMIT")

@@ -5,7 +5,7 @@ import pytest
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.dictionary import Dictionary
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import Error, ProgrammingError
 
 
 @pytest.fixture
@@ -100,3 +100,53 @@ def test_a_trigger_follows_the_options_and_the_owner_of_its_function(log_in):
     ann.run("ALTER FUNCTION stamp SECURITY INVOKER")
     admin.run(insert)
     assert admin.run("SELECT who FROM signed ORDER BY id")[1] == [(None,), ("ann",), ("exdb",)]
+
+
+@pytest.mark.parametrize(
+    ("sql", "expected"),
+    [
+        ("UPDATE t SET n = NULL", "23502"),
+        ("UPDATE t SET n = -1", "23514"),
+        ("UPDATE t SET n = 1", "23505"),
+        ("UPDATE t SET n = n + 2", "23503"),
+        ("UPDATE v SET n = n + 50", "44000"),
+        ("UPDATE p SET n = 50", "23514"),
+        ("SELECT table_digest('t')", "42501"),
+        ("INSERT INTO t AS x (n) VALUES (1) ON CONFLICT (n, (t.pw)) DO NOTHING", "42501"),
+        ("GRANT SELECT (ctid) ON t TO ann", "0A000"),
+    ],
+)
+def test_errors_do_not_show_a_column_without_a_privilege(log_in, sql, expected):
+    admin = log_in("exdb")
+    for one in (
+        "CREATE TABLE t (n int NOT NULL CHECK (n > 0), pw text, UNIQUE (n, pw))",
+        "CREATE VIEW v AS SELECT * FROM t WHERE n < 9 WITH CHECK OPTION",
+        "CREATE TABLE p (n int, pw text, FOREIGN KEY (n, pw) REFERENCES t (n, pw)) PARTITION BY RANGE (n, pw)",
+        "CREATE TABLE leaf PARTITION OF p FOR VALUES FROM (0, '') TO (9, '')",
+        "INSERT INTO t VALUES (1, 'sesame'), (2, 'sesame')",
+        "INSERT INTO p VALUES (1, 'sesame')",
+        "GRANT ALL (n) ON t, v, p, leaf TO ann",
+    ):
+        admin.run(one)
+    with pytest.raises(Error) as caught:
+        log_in("ann").run(sql)
+    assert caught.value.sqlstate == expected
+    assert "sesame" not in f"{caught.value} {caught.value.detail} {vars(caught.value)}"
+
+
+def test_createrole_cannot_grant_a_predefined_role(log_in):
+    log_in("exdb").run("ALTER ROLE ann CREATEROLE")
+    for sql in ("GRANT pg_read_server_files TO ann", "CREATE ROLE bob IN ROLE pg_read_all_data"):
+        with pytest.raises(ProgrammingError, match="permission denied"):
+            log_in("ann").run(sql)
+
+
+def test_each_direction_of_copy_has_its_role(log_in, tmp_path):
+    admin, ann = log_in("exdb"), log_in("ann")
+    ann.run("CREATE TABLE t AS SELECT 1")
+    for direction, role in (("TO", "pg_write_server_files"), ("FROM", "pg_read_server_files")):
+        with pytest.raises(ProgrammingError, match=role):
+            ann.run(sql := f"COPY t {direction} '{tmp_path / 'rows'}'")
+        admin.run(f"GRANT {role} TO ann")
+        ann.run(sql)
+    assert ann.run("TABLE t")[1] == [(1,), (1,)]

@@ -12,10 +12,10 @@ TENANT = "nullif(current_setting('app.tenant', true), '')::integer"
 
 
 @feature(3)
-def work_as_role(g):
+def work_as_role(g, role=None):
     kinds = [select, select, repeat, insert, update, update, delete, upsert, merge, call]
     work = [each(g) for each in g.choices(kinds, k=3)] + ([alter_table(g)] if g.chance(0.1) else [])
-    return [f"SET ROLE {g.choice(ROLES)}", *work, "RESET ROLE"]
+    return [f"SET ROLE {role or g.choice(ROLES)}", *work, "RESET ROLE"]
 
 
 @feature(0.3, in_transaction=True)
@@ -57,6 +57,22 @@ def change_privileges(g):
             f"ALTER TABLE {table} OWNER TO {role}",
         ]
     )
+
+
+@feature(1)
+def restrict_columns(g):
+    table, role, privilege = g.table("rpv"), g.choice(ROLES), g.choice(["SELECT", "INSERT", "UPDATE", "ALL"])
+    yield f"REVOKE {privilege} ON {table} FROM PUBLIC"
+    yield f"GRANT {privilege} ({', '.join(str(g.column(table)) for _ in range(8))}) ON {table} TO {role}"
+    if g.chance(0.3):
+        yield f"REVOKE {privilege} ({g.column(table)}) ON {table} FROM {role}"
+    yield from work_as_role(g, role)
+
+
+@feature(0.3)
+def work_as_predefined_role(g):
+    """It grants no membership, because concurrent runs share the roles."""
+    return work_as_role(g, g.choice(["pg_read_all_data", "pg_write_all_data"]))
 
 
 @feature(2)

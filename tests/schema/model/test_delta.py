@@ -6,13 +6,16 @@ from functools import cache
 import msgpack
 import pytest
 
+import exdbsql.engine.query.prepare  # noqa: F401  (registers the binder)
 from exdbsql.engine.ddl.alterations import check_expressions
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
 from exdbsql.schema.model import dependencies
+from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.model.delta import apply_delta, apply_deltas, delta_between, delta_from_wire, delta_to_wire
+from exdbsql.schema.structures.copies import replace
 
 BASE = """
 CREATE ROLE ann; CREATE ROLE bob; CREATE ROLE cy; CREATE ROLE dee;
@@ -29,7 +32,7 @@ CREATE VIEW v1 AS SELECT 1 AS a; CREATE VIEW v2 AS SELECT a FROM v1;
 CREATE VIEW v3 AS SELECT 1 AS a; CREATE VIEW v4 AS SELECT a FROM v3;
 CREATE VIEW on_p AS SELECT id FROM p;
 CREATE EXTENSION citext SCHEMA app; CREATE EXTENSION pg_trgm;
-COMMENT ON TABLE p IS 'parents'; GRANT SELECT ON p TO bob;
+COMMENT ON TABLE p IS 'parents'; GRANT SELECT ON p TO bob; GRANT REFERENCES (id) ON c TO ann;
 """
 
 STATEMENTS = [
@@ -103,6 +106,13 @@ STATEMENTS = [
     "GRANT dee TO cy",
     "ALTER ROLE cy RENAME TO cyril",
     "DROP ROLE dee",
+    "GRANT pg_monitor TO dee",
+    "GRANT dee TO pg_read_all_stats",
+    "GRANT SELECT (b) ON lone TO dee",
+    "GRANT SELECT (a) ON v2 TO dee",
+    "ALTER VIEW v2 RENAME a TO z",
+    "REVOKE REFERENCES (id) ON c FROM ann",
+    "AS ROLE ann CREATE TABLE below_c (id int REFERENCES c)",
     "REVOKE CREATE ON SCHEMA public FROM ann",
     "AS ROLE ann CREATE TABLE of_ann (id serial); AS ROLE ann GRANT SELECT ON of_ann TO dee",
     "AS ROLE bob CREATE TABLE of_bob (id serial); AS ROLE bob GRANT SELECT ON of_bob TO dee",
@@ -116,7 +126,9 @@ def role_of(text):
 def run(dictionary, text):
     for one in filter(str.strip, text.split(";")):
         (statement,) = parse_ddl(one if "AS ROLE" in one else f"AS ROLE exdb {one}", dictionary.types)
-        made = dictionary.with_ddl(statement)
+        made = dictionary.with_ddl(
+            replace(statement, is_basic=False) if isinstance(statement, AccessChange) else statement
+        )
         check_expressions(dictionary, made)
         dictionary = made
     return dictionary

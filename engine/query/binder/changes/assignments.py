@@ -54,6 +54,7 @@ class InsertedRows:
 
     Attributes:
         positions: the position in the table of each column of the list, or of all columns if there is no list.
+        width: the number of values in the longest row so far.
     """
 
     def __init__(
@@ -63,6 +64,7 @@ class InsertedRows:
         self._table = table
         self._columns = columns
         self._overriding = overriding
+        self.width = 0
         self.positions = [_position(binder.context, table, c) for c in columns] or list(range(len(table.columns)))
         first: dict[int, syntax.TargetColumn] = {}
         for position, column in zip(self.positions, columns, strict=False):
@@ -96,6 +98,7 @@ class InsertedRows:
     def row(self, node: syntax.Node, values: Sequence[Value]) -> list[Expr]:
         """The new row. `node` is the source of the values."""
         self._check_count(node, len(values))
+        self.width = max(self.width, len(values))
         context, table = self._binder.context, self._table
         if context.name_log is not None and not self._columns:
             context.name_log.inserted[node] = len(values)

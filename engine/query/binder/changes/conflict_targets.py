@@ -71,6 +71,7 @@ def _inferred(
     scope.add(source)
     if source.table and source.alias != bare_name(table.name):  # Unlike in PostgreSQL, the table's name stays valid.
         scope.sources.append(table_source(table, bare_name(table.name), source.rel))
+        scope.sources[-1].on_read = source.on_read
     binder = ExpressionBinder(context, scope, QueryBinder(context), "ON CONFLICT")
     for element in node.elements:
         if element.operator_class is not None:

@@ -10,7 +10,7 @@ from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.changes.assignments import InsertedRows, Value, updated_row, values_of
 from exdbsql.engine.query.binder.changes.conflict_targets import arbiters
 from exdbsql.engine.query.binder.changes.current_of import current_of
-from exdbsql.engine.query.binder.changes.triggers import firing, view_as_table
+from exdbsql.engine.query.binder.changes.triggers import firing
 from exdbsql.engine.query.binder.changes.view_assignments import InsertedViewRows, base_names, updated_view_row
 from exdbsql.engine.query.binder.changes.view_targets import TargetViews
 from exdbsql.engine.query.binder.definitions import bound_check, generated_columns
@@ -75,18 +75,17 @@ class ChangeBinder:
         self.queries, self._item = queries, node.table
         self.views = views = TargetViews(context, node.table, [privilege] if privilege else _merge_events(node))
         self.scan: Plan
+        self.table = views.table
         if isinstance(views.base, Table):
-            self.table = views.base
             self.target = self._source(alias_of(node.table), context.new_rel())
             keyed = self.table.primary_key is None or self.table.partition_key is not None
             self.scan = scan_of(
                 self.target, keyed=keyed, only=(views.layers[-1].item if views.layers else node.table).only
             )
         else:
-            self.table = view_as_table(context.dictionary, views.base)
             self._read_view(node, views.base)
         if privilege is not None:
-            views.require(privilege)
+            views.require_write(privilege)
         self.row, self.shown = _checked_row(context, self.table), self.target
         if views.layers:
             self._apply_views(node)
@@ -122,7 +121,7 @@ class ChangeBinder:
         """A source for rows of the target. A reference to one of its columns requires SELECT."""
         source = table_source(self.table, alias, rel)
         source.item = self._item
-        source.on_read = lambda: self.views.require("SELECT")
+        source.on_read = self.views.require_read
         return source
 
     def key(self) -> tuple[Expr, ...]:
@@ -150,8 +149,15 @@ class ChangeBinder:
     def updated_row(self, binder: ExpressionBinder, assignments: Sequence[syntax.Assignment]) -> tuple[Expr, ...]:
         """The row of the table after SET."""
         if self.views.layers:
-            return updated_view_row(binder, self.views.layers, assignments, self.target)
-        return updated_row(binder, assignments, self.target)
+            row = updated_view_row(binder, self.views.layers, assignments, self.target)
+        else:
+            row = updated_row(binder, assignments, self.target)
+        self.views.require_write("UPDATE", [column.name for one in assignments for column in one.columns])
+        return row
+
+    def require_insert(self, node: syntax.Insert | syntax.MergeWhen, rows: InsertedRows) -> None:
+        """Require INSERT on the columns for which `rows` has received values."""
+        self.views.require_write("INSERT", [one.name for one in node.columns] or self.views.names[0][: rows.width])
 
     def binder(self, scope: Scope, clause: str) -> ExpressionBinder:
         """A binder for the expressions of one clause."""
@@ -173,6 +179,7 @@ class ChangeBinder:
             source = self._from_values(query, rows, has_paths=any(column.path for column in node.columns))
         else:
             source = self._from_query(query, rows)
+        self.require_insert(node, rows)
         conflict = None if node.conflict is None else self._conflict(node.conflict)
         insert = Insert(self.row, source, conflict, self.returning(node, None))
         return self.with_triggers(insert, node.conflict.assignments if node.conflict else ())
@@ -209,8 +216,11 @@ class ChangeBinder:
         context, table = self.context, self.table
         self.shown = self.views.row(self.target).source
         keys = arbiters(context, node, table, self.shown)
-        if keys:
-            self.views.require("SELECT")
+        if node.constraint is not None:  # Otherwise the conflict target has named the columns.
+            known = {} if self.views.layers else {name: at for at, name in enumerate(table.column_names)}
+            self.views.require_read(*(known.get(name) for key in keys for name in key.columns))
+        elif keys:
+            self.views.require_read()
         if not node.assignments:
             if node.where is not None:  # Unlike in PostgreSQL, this condition is accepted. It has no effect.
                 self.binder(self._target_scope(), "ON CONFLICT").condition(node.where)
@@ -218,7 +228,6 @@ class ChangeBinder:
         if not (node.elements or node.constraint):
             message = "ON CONFLICT DO UPDATE requires inference specification or constraint name"
             raise context.error(node, message, sqlstate.SYNTAX_ERROR)
-        self.views.require("UPDATE")
         excluded = self._source("excluded", context.new_rel())
         excluded.nullable, excluded.item = [True] * len(table.columns), None
         absent = Column(INTEGER, False, excluded.rel, -1, "system column")

@@ -27,8 +27,6 @@ def bind_merge(changes: ChangeBinder, node: syntax.Merge) -> Merge:
     target_scope.add(changes.shown)
     scopes = {"matched": scope, "not matched": source_scope, "not matched by source": target_scope}
     whens = tuple(_when(changes, when, scopes[when.match]) for when in node.whens)
-    for when in whens:
-        changes.views.require("SELECT" if when.action == "nothing" else when.action.upper())
     scan, key = changes.scan, changes.key()
     if changes.row.is_view:  # Any of its columns may be NULL.
         scan, is_found = _marked(Scope(context), scan)
@@ -67,5 +65,10 @@ def _when(changes: ChangeBinder, node: syntax.MergeWhen, scope: Scope) -> MergeW
             if node.values is None
             else rows.row(node.values, values_of(binder, node.values.fields, rows.all_types))
         )
+        changes.require_insert(node, rows)
         return MergeWhen(*sides, "insert", condition, tuple(new))
+    if node.action == "nothing":
+        changes.views.require_read()
+    else:
+        changes.views.require_write("DELETE")
     return MergeWhen(*sides, node.action, condition, ())

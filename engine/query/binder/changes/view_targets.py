@@ -4,14 +4,18 @@
 2. The view's columns are expressions over a row of that relation, and its conditions filter the scan.
 3. CHECK OPTION turns the conditions into write checks.
 4. The statement needs the same privileges on each relation, as the owner of the view above it or as the invoker.
+   Below a view, those are for the columns that the statement assigns and that the view reads.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
+from functools import partial
+from itertools import pairwise
 from typing import Final, NamedTuple
 
+from exdbsql.engine.query.binder.changes.triggers import view_as_table
 from exdbsql.engine.query.binder.queries.locking_clauses import locked_tables
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.queries.select_list import bind_targets
@@ -21,7 +25,7 @@ from exdbsql.engine.query.ir.expressions import Case, Const, Expr, conjuncts
 from exdbsql.engine.query.ir.leakproof import is_leakproof
 from exdbsql.engine.query.ir.statements import WriteCheck
 from exdbsql.engine.query.semantics import operators
-from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.context import StatementContext, note_read
 from exdbsql.engine.query.semantics.scope import Scope, Source, Visible, alias_of, joined_source, renamed, schemas_of
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, OperationalError
@@ -47,6 +51,8 @@ class TargetViews:
     Attributes:
         layers: the views, the outermost first.
         base: the base relation.
+        table: that relation, or the columns of a view with INSTEAD OF triggers.
+        names: the column names of each of the views, and then those of the base relation.
         role: as whom the statement reaches it. It is empty for the current role.
         is_read: whether the statement has required SELECT on its target so far.
     """
@@ -62,6 +68,9 @@ class TargetViews:
         self.role, self.is_read = context.role_in(self.layers[-1].view) if self.layers else "", False
         if isinstance(self.base, Table):
             context.tables[self.base.name] = self.base
+        self.table = self.base if isinstance(self.base, Table) else view_as_table(context.dictionary, self.base)
+        self.names = [*(layer.row_type.shape.names for layer in self.layers), self.table.column_names]
+        self._read = [set[str]() for _ in self.names]
 
     def _has_triggers(self, view: View, events: Collection[str]) -> bool:
         found = [has_instead_of(self._context.dictionary, view, event) for event in events]
@@ -83,19 +92,34 @@ class TargetViews:
             hint=f"Change its tables, or give the view an INSTEAD OF {event} trigger.",
         )
 
-    def require(self, privilege: str) -> None:
-        """Record that the statement needs a privilege on its target."""
-        self.is_read |= privilege == "SELECT"
-        self._context.require(self.layers[0].view if self.layers else self.base, privilege)
-        for layer in self.layers:
-            self._context.require(layer.base, privilege, self._context.role_in(layer.view))
+    def require_write(self, privilege: str, names: Collection[str] = ()) -> None:
+        """Record a privilege for the columns of the target that the statement assigns. They must be updatable."""
+        columns = [names]
+        for layer, (own, below) in zip(self.layers, pairwise(self.names), strict=True):
+            positions = (layer.positions[own.index(name)] for name in columns[-1])
+            columns.append(["" if at is None else below[at] for at in positions])
+        self._require(privilege, columns)
+
+    def require_read(self, *positions: int | None) -> None:
+        """Record that the statement reads its target, and some of its columns."""
+        if not self.is_read:
+            self.is_read = True
+            self._require("SELECT", self._read)
+        for position in positions:
+            note_read(self._read[0], self.names[0], position)
+
+    def _require(self, privilege: str, columns: Sequence[Collection[str]]) -> None:
+        self._context.require(self.layers[0].view if self.layers else self.base, privilege, None, columns[0])
+        for layer, below in zip(self.layers, columns[1:], strict=True):
+            self._context.require(layer.base, privilege, self._context.role_in(layer.view), below)
 
     def row(self, stored: Source) -> ViewRow:
         """Bind the views over a row of the base relation. Only the statement's own references require SELECT."""
         if not self.layers:
             return ViewRow(stored, [])
-        source, conditions = replace(stored, on_read=None), []
-        for layer in reversed(self.layers):
+        source, conditions = stored, []
+        for depth, layer in reversed(list(enumerate(self.layers, 1))):
+            source = replace(source, on_read=partial(note_read, self._read[depth], self.names[depth]))
             source, condition = in_utc(bind_stored, self._bound, layer, source)
             conditions += [] if condition is None else [(layer.view, condition)]
         return ViewRow(replace(source, alias=stored.alias, on_read=stored.on_read), conditions)
@@ -113,7 +137,7 @@ class TargetViews:
             for one in bind_targets(binder, query.targets)
         ]
         condition = None if query.where is None else binder.condition(query.where)
-        context.take_over(inner, layer.view, is_read=False)
+        context.take_over(inner, layer.view)
         locked_tables(context).extend(locked_tables(inner))
         source = joined_source(below.alias, below.rel, columns, layer.row_type.shape.names)
         source.schemas, source.row_type = schemas_of(layer.view), layer.row_type

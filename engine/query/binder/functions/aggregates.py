@@ -135,6 +135,7 @@ def _arguments(inner: ExpressionBinder, node: syntax.Call, name: str) -> list[Ex
     if name == "count" and len(node.args) == 1 and not node.is_distinct:
         source = whole_rows.source_of(inner, node.args[0])
         if source is not None:
+            whole_rows.columns(source)  # They need SELECT, although only the presence of the row counts.
             found = whole_rows.is_present(inner, node, source)
             return [] if found is None else [Case(BOOLEAN, True, ((found, true()),), null(BOOLEAN))]
     if name == "string_agg" and len(node.args) == 2:

@@ -126,8 +126,9 @@ class FromBinder:
         return Derived(rel, plan, alias, len(output_columns(plan)))
 
     def _stored_table(self, alias: str, rel: int, node: syntax.TableRef) -> Plan:
-        table = self.context.table(node)
+        table = self.context.table(node, None)
         source = table_source(table, alias, rel)
+        source.on_read = self.context.require_reads(table, source.names)
         source.names = renamed(self.context, source.names, node.alias)
         self.scope.add(source)
         keyed = bool(node.sample and not table.primary_key) or needs_row_ids(self.context, table)
@@ -140,15 +141,16 @@ class FromBinder:
         """A view is its query, bound for itself: it sees neither the statement's literals nor its common tables."""
         inherited = self._inherited(alias, is_view=True)
         inner, plan = self.queries.bind_text(view.query, rel, inherited, self.context.role_in(view))
-        self.context.take_over(inner, view)
-        locked_tables(self.context).extend(locked_tables(inner))
-        if inherited is not None:
-            self.context.require(view, "UPDATE")
         columns = list(self._result_columns(rel, plan, inherited))
         for i, (name, column) in enumerate(zip(view.columns, columns, strict=False)):
             columns[i] = OutputColumn(name, column.type, column.nullable)
         source = self.add(node, alias, rel, columns)
-        source.row_type = type_of_view(self.context.dictionary, view, plan, len(columns))
+        source.row_type = kind = type_of_view(self.context.dictionary, view, plan, len(columns))
+        source.on_read = self.context.require_reads(view, kind.shape.names)
+        self.context.take_over(inner, view)
+        locked_tables(self.context).extend(locked_tables(inner))
+        if inherited is not None:
+            self.context.require(view, "UPDATE", columns=())
         source.schemas, source.origins = (
             schemas_of(view),
             _own_columns(self.context.dictionary.oid_of.relation(view.name), source),

@@ -197,7 +197,7 @@ class Locking:
         if table.query is not None:
             message = f'cannot lock rows in materialized view "{table.name}"'
             raise context.error(None, message, sqlstate.WRONG_OBJECT_TYPE)
-        context.require(table, "UPDATE")
+        context.require(table, "UPDATE", columns=())
         locked_tables(context).append(table)
         return RowLock(table.name, source.rel, *clause)
 

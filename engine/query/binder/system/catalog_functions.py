@@ -86,8 +86,7 @@ def _implementation(name: str, names: Names, found: Lookups | None = None) -> An
     found = found or Lookups(new_source(names))
     if name in INQUIRIES:
         inquiry = PrivilegeInquiry(INQUIRIES[name], names, found)
-        # Columns have the privileges of their table.
-        return lambda role, target, *rest: inquiry(role, target, rest[-1])
+        return inquiry.of_column if name == "has_column_privilege" else inquiry
     if name == "pg_get_userbyid":
         return partial(role_name, names.dictionary.access)
     return getattr(found, name) if name in SIGNATURES else partial(found.optional_oid, name.removeprefix("to_"))

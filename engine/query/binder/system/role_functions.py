@@ -12,7 +12,7 @@ from exdbsql.schema.catalogs.declarations import (
 from exdbsql.schema.changes.ownership import relation_key
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import split_identifiers
-from exdbsql.schema.model.access import PRIVILEGES, PUBLIC, Access, ObjectKey, language_key
+from exdbsql.schema.model.access import ON_COLUMNS, PRIVILEGES, PUBLIC, SYSTEM_COLUMNS, Access, ObjectKey, language_key
 from exdbsql.schema.model.object_errors import undefined_relation
 from exdbsql.schema.model.oids import NAMESPACES
 from exdbsql.schema.model.search_path import Names
@@ -30,8 +30,8 @@ INQUIRIES: Final = {
     for kind in ("table", "sequence", "schema", "database", "function", "language", "type")
 } | {
     "pg_has_role": "role",
-    "has_column_privilege": "table",
-    "has_any_column_privilege": "table",
+    "has_column_privilege": "column",
+    "has_any_column_privilege": "column",
 }
 
 
@@ -55,7 +55,7 @@ class PrivilegeInquiry:
         self._dictionary = dictionary = names.dictionary
         self._access = dictionary.access
 
-    def __call__(self, role: str | int, target: str | int, privileges: str) -> bool | None:
+    def __call__(self, role: str | int, target: str | int, privileges: str, *columns: str) -> bool | None:
         """Whether the role has any of the comma-separated privileges, or None for an unknown object OID."""
         access, name = self._access, self._role(role)
         wanted = [self._privilege(text) for text in privileges.split(",")]
@@ -67,7 +67,7 @@ class PrivilegeInquiry:
                 else access.is_member(name, of, inherited=privilege == "USAGE", database=database)
                 for privilege, option in wanted
             )
-        if self._kind == "table" and (system := stored_system_relation(self._lookups.relation(target))):
+        if self._kind in ("table", "column") and (system := stored_system_relation(self._lookups.relation(target))):
             reads = not system.is_restricted or access.allows(
                 name, ObjectKey(system.kind, self._names.stored(system)), "SELECT"
             )
@@ -76,7 +76,24 @@ class PrivilegeInquiry:
         if routine is not None and routine.key is None:
             return access.is_superuser(name) or ("EXECUTE", False) in wanted
         key = routine and routine.key if self._kind == "function" else self._object(target)
-        return None if key is None else any(access.allows(name, key, one, grantable=option) for one, option in wanted)
+        on = columns if self._kind == "column" else None
+        return (
+            None
+            if key is None
+            else any(access.allows(name, key, one, grantable=option, columns=on) for one, option in wanted)
+        )
+
+    def of_column(self, role: str | int, target: str | int, column: str | int, privileges: str) -> bool | None:
+        """``has_column_privilege``. It is None for an unknown column number."""
+        if (on_table := self(role, target, privileges, "")) is None:
+            return None
+        names = self._lookups.column_names(relation := self._lookups.relation(target))
+        if isinstance(column, int):
+            column = dict(enumerate((*SYSTEM_COLUMNS, "", *names), -len(SYSTEM_COLUMNS))).get(column, "")
+        elif column not in (*names, *SYSTEM_COLUMNS):
+            message = f'column "{column}" of relation "{relation}" does not exist'
+            raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN)
+        return on_table or self(role, target, privileges, column) if column else None
 
     def _role(self, role: str | int) -> str:
         if isinstance(role, int):
@@ -86,7 +103,7 @@ class PrivilegeInquiry:
     def _privilege(self, text: str) -> tuple[str, bool]:
         word, _, option = text.strip().upper().partition(" ")
         word = "TEMPORARY" if word == "TEMP" else word
-        known = PRIVILEGES.get(self._kind, ("MEMBER", "USAGE"))
+        known = ON_COLUMNS if self._kind == "column" else PRIVILEGES.get(self._kind, ("MEMBER", "USAGE"))
         if word not in known or option not in ("", "WITH GRANT OPTION", "WITH ADMIN OPTION"):
             raise DataError(f'unrecognized privilege type: "{text.strip()}"', sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
         return word, bool(option)

@@ -68,7 +68,7 @@ def resolve(scope: Scope, node: syntax.ColumnRef) -> Expr:
     if source is None or source.system is None:
         return scope.resolve(node)
     if source.on_read is not None:
-        source.on_read()
+        source.on_read(None)
     if name == "xmax":
         if source.system.xmax is None:
             raise context.unsupported(node, "xmax outside the RETURNING clause of INSERT or UPDATE")

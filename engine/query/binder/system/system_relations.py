@@ -151,7 +151,7 @@ def _table_oid(context: StatementContext, source: Source, node: syntax.ColumnRef
     if table is None:
         return context.made.get(f"tableoid {source.rel}")
     if source.on_read is not None:
-        source.on_read()
+        source.on_read(None)
     if table.partition_key is not None and source.system is not None:
         return leaf_oid(context, source, node)
     # The value depends on a column, so that it is NULL where an outer join found no row.

@@ -4,9 +4,10 @@ from collections.abc import Iterator
 
 from exdbsql.engine.query.catalog import definitions
 from exdbsql.engine.query.catalog.information_schema.descriptors import yes
-from exdbsql.engine.query.catalog.information_schema.visibility import EXCEPT_SELECT, ON_COLUMNS, owns, sees
+from exdbsql.engine.query.catalog.information_schema.visibility import EXCEPT_SELECT, owns, sees
 from exdbsql.engine.query.catalog.relations import is_required
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
+from exdbsql.schema.model.access import ON_COLUMNS
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Check, ForeignKey, UniqueKey
 
@@ -40,9 +41,11 @@ def table_constraints(source: CatalogSource) -> Rows:
 def key_column_usage(source: CatalogSource) -> Rows:
     """The columns of unique and foreign keys."""
     for _, table, key in definitions.constraints(source):
-        if isinstance(key, Check) or not sees(source, table.name, ON_COLUMNS):
+        if isinstance(key, Check):
             continue
         for position, column in enumerate(key.columns):
+            if not sees(source, table.name, ON_COLUMNS, column):
+                continue
             within = None
             if isinstance(key, ForeignKey) and (index := source.referenced_index(key)) is not None:
                 within = index.column_names.index(key.parent_columns[position]) + 1

@@ -7,11 +7,11 @@ from exdbsql.engine.query.catalog.information_schema.descriptors import NamedRow
 from exdbsql.engine.query.catalog.information_schema.relations import standard_relations
 from exdbsql.engine.query.catalog.information_schema.routines import routine_key, routine_names
 from exdbsql.engine.query.catalog.information_schema.types import collations
-from exdbsql.engine.query.catalog.information_schema.visibility import ON_COLUMNS, is_enabled, key_of
+from exdbsql.engine.query.catalog.information_schema.visibility import is_enabled, key_of
 from exdbsql.engine.query.catalog.procedures import Procedures
 from exdbsql.engine.query.catalog.roles import acl_items
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
-from exdbsql.schema.model.access import DATABASE_OWNER, PUBLIC, Acl, ObjectKey, initial_acl
+from exdbsql.schema.model.access import DATABASE_OWNER, ON_COLUMNS, PUBLIC, Acl, ObjectKey, initial_acl
 
 _View = Callable[[CatalogSource], NamedRows]
 
@@ -37,7 +37,7 @@ def administrable_role_authorizations(source: CatalogSource) -> Rows:
 
 def _grants(source: CatalogSource, acl: Acl, target: dict[str, Any]) -> NamedRows:
     """The grants to PUBLIC, and those to or by an enabled role."""
-    for grantee, privilege, grantor, grantable in sorted(acl.grants):
+    for grantee, privilege, grantor, grantable, _ in sorted(one for one in acl.grants if not one.column):
         if grantee == PUBLIC or is_enabled(source, grantee) or is_enabled(source, grantor):
             yield row(
                 **target, grantor=grantor, grantee="PUBLIC" if grantee == PUBLIC else grantee, privilege_type=privilege,
@@ -57,11 +57,12 @@ def table_privileges(source: CatalogSource) -> NamedRows:
 
 
 def column_privileges(source: CatalogSource) -> NamedRows:
-    """The privileges that columns have through their table."""
+    """The privileges on columns, including those that they have through their table."""
     for name in standard_relations(source):
-        for one in _grants_on(source, name, "table"):
-            if one["privilege_type"] in ON_COLUMNS:
-                yield from (one | row(column_name=column.name) for column in source.columns(name))
+        (owner, grants), table = source.access.acl(key_of(source, name)), named("table", source.full_name(name))
+        for column in source.columns(name):
+            own = (g._replace(column="") for g in grants if g.column in ("", column.name) and g.privilege in ON_COLUMNS)
+            yield from _grants(source, Acl(owner, frozenset(own)), table | row(column_name=column.name))
 
 
 def routine_privileges(source: CatalogSource) -> NamedRows:

@@ -12,11 +12,11 @@ from exdbsql.engine.query.catalog.information_schema.descriptors import (
     type_identity,
     yes,
 )
-from exdbsql.engine.query.catalog.information_schema.visibility import ON_COLUMNS, owns, sees
+from exdbsql.engine.query.catalog.information_schema.visibility import owns, sees
 from exdbsql.engine.query.catalog.relations import is_required
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
 from exdbsql.schema.lexer.stored_names import is_temporary_name
-from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.access import ON_COLUMNS, ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Column, Sequence
 from exdbsql.schema.types.sql_types import SqlType
@@ -58,8 +58,10 @@ def views(source: CatalogSource) -> Rows:
 def columns(source: CatalogSource) -> NamedRows:
     """The columns of tables and views."""
     for name in standard_relations(source):
-        if sees(source, name, ON_COLUMNS):
+        if sees(source, name, ON_COLUMNS, ""):
             yield from _columns_of(source, name)
+        elif sees(source, name, ON_COLUMNS):
+            yield from (one for one in _columns_of(source, name) if sees(source, name, ON_COLUMNS, one["column_name"]))
 
 
 def _columns_of(source: CatalogSource, name: str) -> NamedRows:

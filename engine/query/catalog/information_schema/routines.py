@@ -97,6 +97,7 @@ def triggers(source: CatalogSource) -> Rows:
 def triggered_update_columns(source: CatalogSource) -> Rows:
     """The columns of UPDATE OF."""
     for one in source.triggers:
-        if sees(source, one.relation, ("INSERT", "UPDATE", "REFERENCES")):
-            table = source.full_name(one.relation)
-            yield from ((*table[:2], one.name, *table, column) for column in one.columns)
+        table = source.full_name(one.relation)
+        for column in one.columns:
+            if sees(source, one.relation, ("INSERT", "UPDATE", "REFERENCES"), column):
+                yield *table[:2], one.name, *table, column

@@ -5,7 +5,6 @@ from typing import Final
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.schema.model.access import PRIVILEGES, ObjectKey
 
-ON_COLUMNS: Final = ("INSERT", "SELECT", "UPDATE", "REFERENCES")
 EXCEPT_SELECT: Final = tuple(one for one in PRIVILEGES["table"] if one != "SELECT")
 
 
@@ -22,10 +21,12 @@ def owns(source: CatalogSource, target: str | ObjectKey) -> bool:
     return source.access.owns(source.role, key_of(source, target) if isinstance(target, str) else target)
 
 
-def sees(source: CatalogSource, target: str | ObjectKey, privileges: tuple[str, ...] = ()) -> bool:
-    """Whether the role `owns` an object or has one of the privileges. By default, any privilege counts."""
+def sees(source: CatalogSource, target: str | ObjectKey, privileges: tuple[str, ...] = (), *columns: str) -> bool:
+    """Whether the role `owns` an object or has one of the privileges. By default, any counts, on any column."""
     key = key_of(source, target) if isinstance(target, str) else target
-    return owns(source, key) or source.access.allows(source.role, key, *(privileges or PRIVILEGES[key.kind]))
+    return owns(source, key) or source.access.allows(
+        source.role, key, *(privileges or PRIVILEGES[key.kind]), columns=columns
+    )
 
 
 def is_enabled(source: CatalogSource, role: str) -> bool:
