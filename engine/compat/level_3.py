@@ -3,7 +3,9 @@
 from collections.abc import Callable, Iterator
 from typing import Final
 
+from exdbsql.engine.query.binder.system import system_columns
 from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.schema.catalogs.declarations import find_system_relation
 from exdbsql.schema.changes.privilege_changes import with_owner, without_grantees
 from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.stored_names import bare_name
@@ -80,14 +82,26 @@ def _text_forms(text: str) -> Iterator[str]:
     for node in (node for _, tree in trees(text) for node in walk(tree)):
         if isinstance(node, nodes.Call) and node.overload:
             yield f"an overload that would take over a stored call of {bare_name(node.name)}"
-        elif isinstance(node, nodes.Call) and node.name == "pg_get_publication_tables":
+        elif isinstance(node, nodes.Call) and node.name.startswith(("pg_get_publication_tables", "pg_ls_")):
             yield f"the function {node.name}"
         elif isinstance(node, nodes.SortKey) and node.using:
             yield f"ORDER BY ... USING {node.using}"
+        elif isinstance(node, nodes.ColumnRef) and node.parts[-1] in system_columns.NAMES and _has_catalog(text, node):
+            yield f"the column {node.parts[-1]} of a catalog"
         elif isinstance(node, nodes.Statement | nodes.Join):
             names = list(_table_names(node))
             if len(set(names)) < len(names):
                 yield "a definition that joins two relations of one name without an alias"
+
+
+def _has_catalog(text: str, column: nodes.ColumnRef) -> bool:
+    """Whether a text reads a catalog to which a column may belong."""
+    tables = (one for _, tree in trees(text) for one in walk(tree) if isinstance(one, nodes.TableRef))
+    for table in tables:
+        found = find_system_relation("pg_catalog", bare_name(table.parts[-1]))
+        if found and found.kind == "table" and column.parts[-2:-1] in ((), ((table.alias or found).name,)):
+            return True
+    return False
 
 
 def _table_names(node: nodes.Node) -> Iterator[str]:

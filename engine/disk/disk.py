@@ -33,6 +33,7 @@ from exdbsql.engine.disk.reserve import Reserve
 from exdbsql.engine.disk.rocks import LONGEST_DELAY_S, Cursor, Rocks
 from exdbsql.engine.disk.saved_files import TABLE_FILE, Files, Inventory, list_files, restore_files
 from exdbsql.engine.disk.scrub import FIRST_PASS_S, Scrub
+from exdbsql.engine.disk.temporary_files import TemporaryFiles
 from exdbsql.engine.disk.ticker import Ticker
 from exdbsql.schema.files.shortages import awaiting_descriptors
 from exdbsql.schema.sqlstate import INSUFFICIENT_RESOURCES, IO_ERROR
@@ -83,7 +84,7 @@ class Disk:
         self.damaged_files = DamagedFiles(self)
         self.reserve = Reserve(self)
         self.compactions = self.replaced_bytes = 0
-        self.ranges = RangeCache()
+        self.ranges, self.temporary_files = RangeCache(), TemporaryFiles()
         self._lock = new_reentrant_lock()
         self._numbers = count(1)
         self._claims: dict[weakref.ref[Claim], int] = {}

@@ -24,7 +24,7 @@ class RecordFile:
         except OSError as problem:
             raise disk_error(problem) from None
         weakref.finalize(self, os.close, self._descriptor)
-        self._offsets = array("q", [0])
+        self._offsets, self._usage = array("q", [0]), disk.temporary_files.add()
 
     def __len__(self) -> int:
         return len(self._offsets) - 1
@@ -42,6 +42,7 @@ class RecordFile:
                 rest, offset = rest[written:], offset + written
         except OSError as problem:
             raise disk_error(problem) from None
+        self._usage.grow(offset - self._offsets[-1])
         self._offsets.append(offset)
         return len(self) - 1
 

@@ -5,13 +5,15 @@ part, in proportion to the log's growth. Log size and recovery time thus stay pr
 Schema changes count by the time that their replay would take (:mod:`exdbsql.engine.durability.replay_cost`).
 
 With tables on disk, a checkpoint can become due without a commit (:mod:`exdbsql.engine.durability.disk_schedule`). A
-thread therefore also writes checkpoints while the disk is open, and after a shortage (:mod:`.space_schedule`).
+thread therefore also writes checkpoints while the disk is open, after a shortage (:mod:`.space_schedule`), and for
+CHECKPOINT.
 """
 
 import logging
 from collections.abc import Callable, Generator, Iterable
 from contextlib import suppress
 from threading import get_ident
+from time import monotonic, sleep
 from typing import Final
 from weakref import WeakMethod
 
@@ -27,9 +29,11 @@ from exdbsql.engine.log.wal import NODE_FORMAT, CheckpointFile, LogReader, Write
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.placement.sizes import resident_bytes
 from exdbsql.engine.txn.state import EngineState
-from exdbsql.schema.errors import Error
+from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.schema.files.shortages import SHORTAGES
+from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
 from exdbsql.schema.threads.locks import new_lock
+from exdbsql.schema.threads.preemption import blocking, give_way
 
 log = logging.getLogger("exdbsql.engine")
 
@@ -54,6 +58,9 @@ _FEW_RESIDENT: Final = 16 * BRIEF
 QUIET_CALLS: Final = 8
 QUIET_BYTES: Final = 128 << 10
 """After so many calls without a commit, each call writes this much. Beside small commits it writes one record."""
+
+REQUEST_PATIENCE_S: Final = 60.0
+"""CHECKPOINT fails if none can begin for this long."""
 
 Content = tuple[CheckpointFile, bytes, Generator[bytes, None, None]]
 """The file of a checkpoint, its first record, and the others, made one after the other."""
@@ -84,6 +91,9 @@ class Checkpoints:
         self._writing = new_lock()
         self._written_for = self._quiet_calls = 0
         self._put_off = 0
+        self._last_begun = self._last_valid = self._last_failed = 0  # The attempts are numbered.
+        self._failure: Error | None = None
+        self._awaited: list[int] = []
         self._cost = ReplayCost(database, saves_disk)
         self._cost_s = self._paid_s = 0.0
         self._due_at_s = self._next_due_at_s = SHORT_REPLAY_S
@@ -118,16 +128,43 @@ class Checkpoints:
 
     @property
     def is_due(self) -> bool:
-        """Whether the log has outgrown the last checkpoint in size or in time, and none is in progress."""
+        """Whether the log has outgrown the last checkpoint in size or in time, or one is requested, and none runs."""
         grown = self._log.size - self._put_off
         is_large = grown > SMALL_LOG and grown > self._log.checkpoint_size
         is_slow = self._cost_s > self._due_at_s or (self._schedule.is_due() and self._saves_disk())
         is_needed = self._space.is_due() or self._schedule.replaces_damage()
-        if not (is_large or is_slow or is_needed):
+        if not (is_large or is_slow or is_needed or (self._awaited and self._is_requested())):
             return False
         if self.is_under_way or self._is_logging_parts() or self._space.is_futile():
             return False
         return is_needed or (not self._is_recording_dots() and self._schedule.has_flushed())
+
+    def _is_requested(self) -> bool:
+        return max(self._awaited, default=0) > max(self._last_valid, self._last_failed)
+
+    def request(self) -> None:
+        """Wait for a checkpoint that begins after this call. Other threads write it, so a cancellation cannot harm it.
+
+        Raises:
+            OperationalError: 53100, 58030, it has failed; 55000, none can begin.
+        """
+        wanted, active_at = self._last_begun + 1, monotonic()
+        self._awaited.append(wanted)
+        try:
+            self._ticker.wake()
+            with blocking():
+                while self._last_valid < wanted:
+                    has_failed = self._last_failed >= wanted or self._space.is_futile()
+                    if error := self._failure if has_failed else self._database.disk.failure:
+                        raise OperationalError(f"the checkpoint has failed: {error.message}", sqlstate=error.sqlstate)
+                    if self.is_under_way:
+                        active_at = monotonic()
+                    if self._ticker.stopped.is_set() or monotonic() > active_at + REQUEST_PATIENCE_S:
+                        raise OperationalError("no checkpoint can begin now", sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE)
+                    sleep(0.005)
+                    give_way()
+        finally:
+            self._awaited.remove(wanted)
 
     def _is_recording_dots(self) -> bool:
         """A checkpoint would record the rest of a large commit's dots in one step."""
@@ -165,11 +202,12 @@ class Checkpoints:
         with self._writing, suppress(DiskError):  # the disk may have just been closed
             if self._database.disk.is_open and not self.is_under_way:
                 self._schedule.tick()
-        if (make := self._content()) is None:
+        if (make := self._content()) is not None:
+            self.begin(make, if_due=True)
+        elif not self._awaited:
             return False
-        self.begin(make, if_due=True)
-        self.advance(is_brief=True)
-        return self.is_under_way
+        self.advance(is_brief=True, least_bytes=QUIET_BYTES if self._awaited else 0)
+        return self.is_under_way or bool(self._awaited)
 
     def is_due_at_close(self) -> bool:
         """Whether the next start would repeat much work on disk, or read a damaged file."""
@@ -216,7 +254,7 @@ class Checkpoints:
             finally:
                 self._is_beginning = False
 
-    def advance(self, *, is_brief: bool = False) -> None:
+    def advance(self, *, is_brief: bool = False, least_bytes: int = 0) -> None:
         """Write the next part of the checkpoint, unless another thread is doing so.
 
         With `is_brief`, a large share is left to later calls, which the caller must make also while nothing is committed.
@@ -232,7 +270,7 @@ class Checkpoints:
             size = (grown + self._pay_for_ddl()) * SHARE
             if is_brief:
                 size = QUIET_BYTES if self._quiet_calls >= QUIET_CALLS else min(size, BRIEF)
-            self._write(size)
+            self._write(max(size, least_bytes))
         except Error as error:
             self._give_up(error)
         except BaseException:  # an interrupt: what it hit is not known
@@ -268,6 +306,7 @@ class Checkpoints:
             self._abandon()
 
     def _start(self, make: Callable[[], Content]) -> None:
+        self._last_begun += 1
         self._schedule.begin()
         self._space.begin()
         self._database.disk.flush()  # outside the commit lock, under which `make` flushes the rest
@@ -291,6 +330,7 @@ class Checkpoints:
         if not self._database.history.is_saved(waits=waits):
             return
         file.finish()
+        self._last_valid = self._last_begun
         self._rest, self.is_under_way, self._put_off = None, False, 0
         self._due_at_s = self._next_due_at_s
         self._schedule.finish()
@@ -298,6 +338,8 @@ class Checkpoints:
         self._space.end()
 
     def _give_up(self, error: Error) -> None:
+        self._failure = OperationalError(error.message, sqlstate=error.sqlstate)  # A traceback would keep the snapshot.
+        self._last_failed = self._last_begun
         self._abandon()
         self._put_off, self._due_at_s = self._log.size, self._limit_s()
         self._schedule.give_up()

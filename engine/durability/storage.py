@@ -73,6 +73,7 @@ class Storage:
         self._log = WriteAheadLog(folder)
         self.counters = self._log.counters
         self._checkpoints = Checkpoints(self._log, self.engine, lambda: self._content)
+        self.request_checkpoint = self._checkpoints.request
         self.schema = ""
         self._is_closing = False
 

@@ -41,7 +41,7 @@ def histograms_of(
     """Return the present statistics of a table. A partitioned one needs its `leaves`, and the function for a `sample`."""
     changes, size, known = 0, 0, _known.get(store)
     for one in leaves or (store,):
-        changes, size = changes + one.counts.inserted + one.counts.updated + one.counts.deleted, size + one.count()
+        changes, size = changes + one.counts.changed, size + one.count()
     if known is None or max(abs(changes - known.changes), abs(size - known.size)) * _STALE_SHARE > known.size:
         rows, shuffled = (sample or store.sample)(SAMPLE_ROWS), Random(0).sample
         columns = [shuffled(sorted(values, key=repr), len(rows)) for values in zip(*rows, strict=True)]

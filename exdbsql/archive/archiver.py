@@ -12,6 +12,7 @@ import secrets
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
+from datetime import UTC, datetime
 from threading import Event, Thread
 from time import monotonic, time
 from typing import Final
@@ -61,6 +62,7 @@ class Archiver:
         self._has_begun = Event()
         self._history.limit_bytes = params.history_limit or self._history.limit_bytes
         self._load()
+        source.awaits_archive = self._needs
         self._task = Task("archive", self._step, engine.supervisor)
         self._task.start()
         atexit.register(self.close)
@@ -114,6 +116,11 @@ class Archiver:
                 log.error("archiving has failed, and will be retried: %s", reason)
             self._errors[job] = reason
             self._status = replace(self._status, failures=self._status.failures + 1)
+            self._count("failed")
+
+    def _count(self, outcome: str) -> None:
+        figures, column = self._source.archive_figures, f"{outcome}_count"
+        figures.update({column: figures.get(column, 0) + 1, f"last_{outcome}_time": datetime.now(UTC)})
 
     def _may_back_up(self) -> bool:
         replication = self._replication
@@ -179,6 +186,7 @@ class Archiver:
             self._history.flush()
         while shipper.ship(Point(mark.time_us, *mark.position)):
             self._has_grown, self._current_at = True, max(self._current_at, shipper.point.time_us / 1e6)
+            self._count("archived")
             self._save(shipper)
         self._current_at = now
 

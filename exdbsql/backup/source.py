@@ -24,6 +24,7 @@ from exdbsql.backup.information import ArchiveStatus, BackupInfo, ScheduleStatus
 from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.image import OWN, image
+from exdbsql.engine.history.segments import Segment
 from exdbsql.engine.mvcc.base.atomic import copy_of
 from exdbsql.replication.backup_marks import MARK, missed_mark
 from exdbsql.schema.changes.sealing import for_backup
@@ -50,12 +51,16 @@ class BackupSource:
         schema: the start-up schema, or its SQL. A restored folder accepts it.
         schedule: the status of scheduled backups, or None if none are configured.
         archive_status: returns the status of archiving, or None without an archive.
+        awaits_archive: tells whether the archive lacks commits of a segment. None without an archive.
+        archive_figures: the columns of ``pg_stat_archiver``.
     """
 
     def __init__(self, engine: Engine, replication: Replication | None) -> None:
         self.schema: Dictionary | str = engine.dictionary
         self.schedule: ScheduleStatus | None = None
         self.archive_status: Callable[[], ArchiveStatus | None] = lambda: None
+        self.awaits_archive: Callable[[Segment], bool] | None = None
+        self.archive_figures: dict[str, Any] = {}
         self._engine = engine
         self._replication = replication
         self._streams: dict[object, Generator[Any, None, None]] = {}

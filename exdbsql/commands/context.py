@@ -17,11 +17,13 @@ if TYPE_CHECKING:
     from exdbsql.commands.syntax.prepared_syntax import Prepare
     from exdbsql.common.result import Answer, Parameters
     from exdbsql.engine.database import Database as Engine
+    from exdbsql.engine.durability.storage import Storage
     from exdbsql.engine.mvcc.tables.catalog import Catalog
     from exdbsql.engine.mvcc.tables.table import StoredTable
     from exdbsql.engine.txn.catalogs import PrivateCatalog
     from exdbsql.engine.txn.session_sequences import SessionValues
     from exdbsql.engine.txn.transaction import Transaction
+    from exdbsql.replication.node_storage import NodeStorage
     from exdbsql.replication.replicator import Replication
     from exdbsql.schema.isolation.lock_modes import TableLocks
     from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase
@@ -283,6 +285,7 @@ class CommandDatabase(Protocol):
     statements: StatementCache
     replication: Replication | None
     backups: BackupSource
+    storage: Storage | NodeStorage | None
 
     def open_session(self) -> Any:
         """Open a session of the built-in superuser."""

@@ -80,7 +80,7 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
         shape = planned.shape if shown == planned.shape.columns else Shape(shape.kind, shown)
     backward = statement.scroll is not False
     history = _history_bytes(session, statement) if backward and more else 0
-    area = work_area_in(session.engine, block.given_values.work_memory) if more else None
+    area = work_area_in(session.engine, block.given_values) if more else None
     rows = ResultRows(first or [], more, history, area=area, scrolls=bool(statement.scroll))
     if isinstance(more, FilePages):
         rows = ResultRows.complete(more.rows)

@@ -81,10 +81,12 @@ class NoEffect:
         return warnings
 
     def owned_tables(self, names: Names) -> list[str]:
-        """The tables that VACUUM or ANALYZE names, without those that `check` warns about."""
+        """The tables that VACUUM or ANALYZE covers, without those that `check` warns about."""
         access, user = names.dictionary.access, names.path.user
         owns_database = access.owns(user, ObjectKey("database", names.path.database))
         named = [] if self.kind else [_stored_name(relation, names) for relation in self.relations]
+        if not (self.kind or named):
+            named = list(filter(names.in_database, names.dictionary.tables))
         return [name for name in named if owns_database or access.owns(user, ObjectKey("table", name))]
 
     def indexes(self, names: Names) -> list[IndexDef]:

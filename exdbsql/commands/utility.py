@@ -24,7 +24,7 @@ from exdbsql.commands.definitions.roles import has_effect, parse_access, skips_u
 from exdbsql.commands.definitions.skip_notices import skip_notices
 from exdbsql.commands.definitions.truncate import truncate
 from exdbsql.commands.lock_table import lock_tables
-from exdbsql.commands.maintenance_locks import await_tables
+from exdbsql.commands.maintenance import maintain_tables
 from exdbsql.commands.no_effect import NoEffect
 from exdbsql.commands.planning.statement_cache import DdlText
 from exdbsql.commands.prepared import executed_query, run_prepared
@@ -34,6 +34,7 @@ from exdbsql.commands.syntax.cluster_syntax import AlterCluster
 from exdbsql.commands.syntax.control import (
     AccessText,
     Begin,
+    Checkpoint,
     CommentOnLargeObject,
     Commit,
     Control,
@@ -158,9 +159,13 @@ def run_utility(session: CopyingSession, database: CommandDatabase, statement: C
             for warning in statement.check(session.names):
                 session.notice(warning)
             _reindex(session, statement)
-            if session.coordination.waits:
-                await_tables(session, statement)
+            maintain_tables(session, statement)
             return _done(statement.tag)
+        case Checkpoint():
+            session.require_superuser("do CHECKPOINT", "pg_checkpoint")
+            if database.storage is not None:
+                session.run_cancellable(database.storage.request_checkpoint)
+            return _done("CHECKPOINT")
         case CommentOnLargeObject(oid, text):
             large_objects.set_comment(session, oid, text)
             return _done("COMMENT")

@@ -51,6 +51,11 @@ class NotificationQueue:
         self._added = self._taken = 0
         self._has_gap = False
 
+    @property
+    def usage(self) -> float:
+        """The filled share of the queue."""
+        return (self._added - self._taken) / QUEUE_SIZE
+
     def add(self, sent: Sent) -> None:
         """Queue those of the notifications that the session listens to."""
         for channel, payload in sent.messages:

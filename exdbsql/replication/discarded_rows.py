@@ -110,7 +110,7 @@ def _save_large_objects(engine: Engine, folder: Path) -> Path | None:
     metadata, pages = (engine.tables_by_id[one.id].rows_at() for one in (LARGE_OBJECTS, LARGE_OBJECT_PAGES))
     dictionary, used, path = engine.dictionary, {key[0] for key in metadata}, None
     for name in dictionary.databases:
-        if (oid := dictionary.oid_of.database(name)) in used:
+        if (oid := dictionary.oid_of.database_key(name)) in used:
             script = large_object_script(dictionary.access, oid, metadata.values(), pages.values())
             path = write_script(folder, "large objects", script, f"database {name or engine.name!r}")
             log.warning("large objects are saved in %s", path)

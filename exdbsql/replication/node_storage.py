@@ -118,6 +118,7 @@ class NodeStorage:
         self.counters = self._log.counters
         self.engine = Engine(new_dictionary(), memory_limit=memory_limit, debug=debug, settings=settings)
         self._checkpoints = Checkpoints(self._log, self.engine, self._content_if_alone, self._saves_disk)
+        self.request_checkpoint = self._checkpoints.request
         self._saved_tables: frozenset[int] | None = None
         recovery = self._recovery = NodeRecovery(
             self._log, self.engine, folder if reader is None else Path(gettempdir())

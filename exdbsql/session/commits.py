@@ -175,7 +175,13 @@ class Committer:
 
         try:
             self._locks.run_ddl(transaction, prepare)
+            private = (
+                [(one.name, one.counts) for one in transaction.catalog.own.values()] if transaction.catalog else []
+            )
             self.commit_transaction(transaction)
+            for name, counts in private:
+                if (store := self._engine.tables.get(name)) is not None:
+                    store.counts.keep_maintenance(counts)
         finally:
             if transaction.builds is not None:
                 transaction.builds.close()

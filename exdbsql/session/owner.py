@@ -8,10 +8,8 @@ from exdbsql.commands.context import CommandDatabase
 
 if TYPE_CHECKING:
     from exdbsql.common.notifications import NotificationBroker, Sent
-    from exdbsql.engine.durability.storage import Storage
     from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.monitoring.statistics import Statistics
-    from exdbsql.replication.node_storage import NodeStorage
     from exdbsql.replication.system_keeper import SystemKeeper
     from exdbsql.session.group_commit import GroupCommit
     from exdbsql.session.limits.watchdog import Watchdog
@@ -26,7 +24,6 @@ class SessionOwner(CommandDatabase, Protocol):
     statistics: Statistics
     system_keeper: SystemKeeper
     watch: Watchdog
-    storage: Storage | NodeStorage | None
     group_commit: GroupCommit | None
 
     @property

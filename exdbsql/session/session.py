@@ -126,6 +126,8 @@ class Session:
                 self.settings.report(hub_only="on")
         if database.storage is not None:
             self.settings.report(data_directory=str(database.storage.folder), fsync="on", data_checksums="on")
+        if database.backups.awaits_archive is not None:
+            self.settings.report(archive_mode="on")
         locks = SessionCoordination(database, self.settings, self._running, self.notice)
         self.coordination: SessionCoordination = locks
         block = TransactionBlock(database.engine, self.settings, locks, in_cluster=in_cluster)

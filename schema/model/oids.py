@@ -24,7 +24,9 @@ from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_OIDS
 
 FIRST_USER_OID: Final = 16384
 NAMESPACES: Final = {"pg_catalog": 11, "public": 2200, "information_schema": 13000, "pg_temp": 13001}
-DEFAULT_DATABASE: Final = 5
+DEFAULT_DATABASE: Final = FIRST_USER_OID
+"""Tools such as pgAdmin hide a database with a lower OID."""
+_DEFAULT_DATABASE_KEY: Final = 5
 RESERVED_DATABASES: Final = {"template1": 1, "template0": 4, "postgres": 6}
 """The names that exist on every PostgreSQL server. CREATE DATABASE refuses them."""
 
@@ -102,6 +104,10 @@ class Oids:
     def database(self, name: str) -> int:
         """The OID of a database. The default database has the empty name."""
         return self.named("database", name) if name else DEFAULT_DATABASE
+
+    def database_key(self, name: str) -> int:
+        """The number under which the large objects of a database are stored."""
+        return self.database(name) if name else _DEFAULT_DATABASE_KEY
 
     def user_types(self, name: str) -> tuple[int, int]:
         """The OIDs of a user-defined type and of its array type."""

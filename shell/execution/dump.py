@@ -41,7 +41,7 @@ def write_dump(connection: Connection, write: Callable[[bytes], object], progres
             for data in _rows(backup, script, waiting):
                 write(data)
             metadata, pages = (chain.from_iterable(waiting.of(one.id)) for one in (LARGE_OBJECTS, LARGE_OBJECT_PAGES))
-            oid = dictionary.oid_of.database(database)
+            oid = dictionary.oid_of.database_key(database)
             _write_statements(write, large_object_script(dictionary.access, oid, metadata, pages))
             _write_statements(write, script.after_rows(dict(backup.manifest.sequences)))
     others = [other or info.database for other in sorted(dictionary.databases) if other != database]

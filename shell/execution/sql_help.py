@@ -292,8 +292,9 @@ GRANT role, ... TO role, ... [WITH ADMIN OPTION]
         """REVOKE [GRANT OPTION FOR] {privilege, ... | ALL} ON objects FROM {role | PUBLIC}, ... [CASCADE]
 REVOKE [ADMIN OPTION FOR] role, ... FROM role, ...""",
     ),
-    "VACUUM": ("accepted; has no effect", "VACUUM [FULL] [FREEZE] [VERBOSE] [ANALYZE] [table, ...]"),
-    "ANALYZE": ("accepted; has no effect", "ANALYZE [VERBOSE] [table [(column, ...)], ...]\nor  ANALYSE ..."),
+    "CHECKPOINT": ("write a checkpoint of this node", "CHECKPOINT"),
+    "VACUUM": ("only records its time", "VACUUM [FULL] [FREEZE] [VERBOSE] [ANALYZE] [table, ...]"),
+    "ANALYZE": ("only records its time", "ANALYZE [VERBOSE] [table [(column, ...)], ...]\nor  ANALYSE ..."),
     "REINDEX": ("accepted; has no effect", "REINDEX {INDEX | TABLE | SCHEMA | DATABASE} name"),
     "DISCARD": ("discard session state", "DISCARD {ALL | PLANS | SEQUENCES | TEMPORARY}"),
     "EXPLAIN": (

@@ -8,6 +8,8 @@ import loopback
 
 SCHEMA = "CREATE FUNCTION f(n integer) RETURNS integer RETURN n; CREATE VIEW v AS SELECT f(1); CREATE TABLE t (n int);"
 NEWER = (
+    "CREATE VIEW segments AS SELECT name FROM pg_ls_waldir()",
+    "CREATE VIEW versions AS SELECT c.xmin AS version FROM pg_class c",
     "CREATE FUNCTION f(n integer, m integer DEFAULT 0) RETURNS integer RETURN -1",
     "CREATE VIEW namesakes AS SELECT s.t.n FROM public.t JOIN s.t ON true",
     "CREATE VIEW sorted AS SELECT n::text FROM t ORDER BY 1 USING ~<~",

@@ -109,7 +109,7 @@ def test_locks(database, ddl, expected):
     con = database.connect()
     assert run(con, *TREE, DEFAULT, "SET row_locks = wait", "COMMIT", ddl) is None
     held = database.connect().execute("SELECT relname, mode FROM pg_locks JOIN pg_class ON oid = relation")
-    assert {name: mode.removesuffix("Lock") for name, mode in held} == expected
+    assert {name: mode.removesuffix("Lock") for name, mode in held} == expected | {"pg_locks": "AccessShare"}
 
 
 def test_the_function_of_a_key_stays(pair):

@@ -2,7 +2,8 @@
 
 from collections import defaultdict
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
+from time import time
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from exdbsql.engine.mvcc.base.advisory_work import advisory
 from exdbsql.schema.lexer.stored_names import split_name
@@ -11,13 +12,38 @@ if TYPE_CHECKING:
     from exdbsql.engine.mvcc.tables.table import StoredTable
 
 
+class Maintenance(NamedTuple):
+    """The runs of VACUUM or ANALYZE on a table, with the time of the last and the rows that were counted until then."""
+
+    runs: int = 0
+    time_s: float | None = None
+    rows: int = 0
+
+
+_NEVER: Final = Maintenance()
+
+
 class RowCounts:
     """A key counts once for each commit, by its state before and after that commit."""
 
-    __slots__ = ("deleted", "inserted", "updated")
+    __slots__ = ("analyze", "deleted", "inserted", "updated", "vacuum")
 
     def __init__(self) -> None:
         self.inserted = self.updated = self.deleted = 0
+        self.vacuum = self.analyze = _NEVER
+
+    @property
+    def changed(self) -> int:
+        """The sum of the three counts."""
+        return self.inserted + self.updated + self.deleted
+
+    def note_vacuum(self) -> None:
+        """Record a VACUUM."""
+        self.vacuum = Maintenance(self.vacuum.runs + 1, time(), self.inserted)
+
+    def note_analyze(self) -> None:
+        """Record an ANALYZE."""
+        self.analyze = Maintenance(self.analyze.runs + 1, time(), self.changed)
 
     @advisory("count changed rows")
     def note(self, written: int, deleted: int, growth: int) -> None:
@@ -31,6 +57,11 @@ class RowCounts:
         self.inserted += other.inserted
         self.updated += other.updated
         self.deleted += other.deleted
+        self.keep_maintenance(other)
+
+    def keep_maintenance(self, other: "RowCounts") -> None:
+        """Take the runs of VACUUM and ANALYZE from an earlier store of the same table."""
+        self.vacuum, self.analyze = max(self.vacuum, other.vacuum), max(self.analyze, other.analyze)
 
 
 class RowCountsByDatabase:

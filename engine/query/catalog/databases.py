@@ -2,6 +2,7 @@
 
 from exdbsql.engine.query.catalog import oids, roles
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
+from exdbsql.engine.query.functions.coordination_functions import frozen_id
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.oids import RESERVED_DATABASES
 
@@ -12,7 +13,7 @@ def pg_database(source: CatalogSource) -> Rows:
     A reserved name has no data of its own. Its `datallowconn` is false, so that tools visit each database once.
     """
     common = row(encoding=6, datlocprovider="c", datconnlimit=-1, datcollate="C", datctype="C")
-    common["dattablespace"] = oids.TABLESPACE
+    common |= row(dattablespace=oids.TABLESPACE, datfrozenxid=frozen_id, datminmxid=1)
     for name in sorted({"", *source.dictionary.databases}):
         key = ObjectKey("database", name)
         yield common | row(

@@ -1,13 +1,27 @@
-"""The properties of the B-tree access method, of its indexes and of their columns (PostgreSQL's manual, 9.26)."""
+"""The properties of access methods, of indexes and of their columns (PostgreSQL's manual, 9.26)."""
 
 from typing import Final
 
 from exdbsql.schema.model.table import IndexDef
 
-OF_METHOD: Final = dict.fromkeys(("can_order", "can_unique", "can_multi_col", "can_include"), True) | {
-    "can_exclude": False
+_METHODS_WITH: Final = {
+    "can_order": ("btree",),
+    "can_unique": ("btree",),
+    "can_multi_col": ("btree", "gist", "gin", "brin"),
+    "can_include": ("btree", "gist", "spgist"),
+    "can_exclude": ("btree", "hash", "gist", "spgist"),
 }
-OF_INDEX: Final = {"clusterable": False, "index_scan": True, "bitmap_scan": False, "backward_scan": True}
+
+
+def of_method(method: str, name: str) -> bool | None:
+    """A property of an access method. None if there is no such property."""
+    return method in _METHODS_WITH[name] if name in _METHODS_WITH else None
+
+
+def of_index(index: IndexDef, name: str) -> bool | None:
+    """A property of an index. None if there is no such property."""
+    backward = index.method in ("btree", "hash")
+    return {"clusterable": False, "index_scan": True, "bitmap_scan": False, "backward_scan": backward}.get(name)
 
 
 def of_column(index: IndexDef, number: int, name: str) -> bool | None:
@@ -25,4 +39,5 @@ def of_column(index: IndexDef, number: int, name: str) -> bool | None:
         "nulls_first": nulls_first,
         "nulls_last": not nulls_first,
     }
-    return (common | order | dict.fromkeys(("orderable", "search_array", "search_nulls"), True)).get(name)
+    found = (common | order | dict.fromkeys(("orderable", "search_array", "search_nulls"), True)).get(name)
+    return index.method in ("hnsw", "ivfflat") if name == "distance_orderable" else found and index.method == "btree"

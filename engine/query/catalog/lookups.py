@@ -1,7 +1,7 @@
 """Implements the system information functions that look up objects by name or OID."""
 
 from collections.abc import Callable, Mapping
-from functools import partial
+from functools import partial, partialmethod
 from itertools import chain
 from typing import Any, TypeVar
 
@@ -20,11 +20,13 @@ from exdbsql.engine.query.catalog.object_descriptions import described_relation,
 from exdbsql.engine.query.catalog.partition_functions import PartitionLookups
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.relations import descriptions, relation_columns
+from exdbsql.engine.query.catalog.row_functions import named_rows
 from exdbsql.engine.query.catalog.schema_objects import ObjectFunctions
 from exdbsql.engine.query.catalog.source import CatalogSource, array
 from exdbsql.engine.txn.system.large_objects import LargeObjects
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.declarations import (
+    relations_in,
     stored_system_relation,
     system_row_types,
 )
@@ -157,6 +159,14 @@ class Lookups(PartitionLookups, ObjectFunctions):
         name = self.relation(view)
         return self._source.query_sql(name) if name in self._source.only([name]).queries else None
 
+    def pg_get_ruledef(self, oid: int, pretty: bool = False) -> str | None:
+        """The rule of a view."""
+        for name in self._source.about(oid).queries:
+            if self._source.oid_of.rule(name) == oid:
+                view = self._names.shown(name) if pretty else self._names.qualified(name)
+                return f'CREATE RULE "_RETURN" AS\n    ON SELECT TO {view} DO INSTEAD {self._source.query_sql(name)}'
+        return None
+
     def pg_describe_object(self, catalog: int, oid: int, part: int) -> str | None:
         """The kind and name of an object. `part` is the number of a column, or 0."""
         name = self.name("regclass", catalog)
@@ -223,6 +233,18 @@ class Lookups(PartitionLookups, ObjectFunctions):
         )
         return next(chain(own, of_rows, registered), None)
 
+    def _is_visible(self, catalog: str, column: str, oid: int) -> bool | None:
+        """Only the system and extensions create these objects, so none hides another."""
+        return self._source.once(_in_path, catalog, column).get(oid)
+
+    pg_conversion_is_visible = partialmethod(_is_visible, "pg_conversion", "connamespace")
+    pg_opclass_is_visible = partialmethod(_is_visible, "pg_opclass", "opcnamespace")
+    pg_opfamily_is_visible = partialmethod(_is_visible, "pg_opfamily", "opfnamespace")
+    pg_ts_config_is_visible = partialmethod(_is_visible, "pg_ts_config", "cfgnamespace")
+    pg_ts_dict_is_visible = partialmethod(_is_visible, "pg_ts_dict", "dictnamespace")
+    pg_ts_parser_is_visible = partialmethod(_is_visible, "pg_ts_parser", "prsnamespace")
+    pg_ts_template_is_visible = partialmethod(_is_visible, "pg_ts_template", "tmplnamespace")
+
     def pg_my_temp_schema(self) -> int:
         """The OID of the temporary schema, or 0."""
         return self._source.namespaces.get("pg_temp", 0)
@@ -234,11 +256,12 @@ class Lookups(PartitionLookups, ObjectFunctions):
 
     def pg_index_has_property(self, index: int | str, name: str) -> bool | None:
         """A property of an index, such as ``backward_scan``."""
-        return index_properties.OF_INDEX.get(name.lower()) if self._index(index) else None
+        return index_properties.of_index(found, name.lower()) if (found := self._index(index)) else None
 
     def pg_indexam_has_property(self, method: int, name: str) -> bool | None:
         """A property of an index method, such as ``can_order``."""
-        return index_properties.OF_METHOD.get(name.lower()) if method == oids.BTREE else None
+        methods = {one["oid"]: one["amname"] for one in named_rows("pg_am", self._source) if one["amtype"] == "i"}
+        return index_properties.of_method(methods[method], name.lower()) if method in methods else None
 
     def pg_relation_is_publishable(self, relation: int | str) -> bool | None:
         """Whether a publication can have a relation."""
@@ -306,6 +329,12 @@ class Lookups(PartitionLookups, ObjectFunctions):
 def _constraints(source: CatalogSource) -> dict[int, tuple[Table, definitions.Constraint]]:
     found = *definitions.constraints(source), *definitions.domain_constraints(source)
     return {oid: (table, one) for oid, table, one in found}
+
+
+def _in_path(source: CatalogSource, catalog: str, column: str) -> dict[int, bool]:
+    searched = set(map(source.namespace_oid, ("pg_catalog", *source.names.searched)))
+    rows = () if relations_in("pg_catalog")[catalog].empty else named_rows(catalog, source)
+    return {one["oid"]: one[column] in searched for one in rows}
 
 
 def _triggers(source: CatalogSource) -> dict[int, triggers.ListedTrigger]:

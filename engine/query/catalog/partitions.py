@@ -36,7 +36,7 @@ def table_columns(source: CatalogSource, table: Table) -> dict[str, Any]:
     if table.partition_key is not None:
         found |= row(
             relkind="p", relam=0, relfilenode=0, relhassubclass=bool(partitions_of(source.dictionary, table)),
-            reltuples=partial(_row_count, leaves_of(source.dictionary, table)),
+            reltuples=partial(_row_count, leaves_of(source.dictionary, table)), relfrozenxid=0, relminmxid=0,
         )  # fmt: skip
     return found
 

@@ -24,8 +24,8 @@ _Sources = tuple[CatalogSource | None, CatalogSource | None]
 _KEPT_LOOKUPS: Final = 10_000
 _LITERAL_REGEXP: Final = re.compile(r"\^\(([\w ]+)\)\$|\^([\w ]+)\$")
 _LITERAL_LIKE: Final = re.compile(r"(?>[^%_\\]|\\_)*+")
-_MEASURED: Final = ("relpages", "reltuples")
-"""These columns are computed only for a statement that uses them."""
+MEASURED: Final = ("relpages", "reltuples", "relfrozenxid", "datfrozenxid")
+"""These columns change without DDL, and are computed only for a statement that uses them."""
 
 
 def _children(source: CatalogSource, value: Any) -> CatalogSource:
@@ -218,7 +218,7 @@ class CatalogReader:
         """The rows with the values that depend on the transaction."""
         found, computed = built
         for at in computed:
-            if at in self.used or self._names[at] not in _MEASURED:
+            if at in self.used or self._names[at] not in MEASURED:
                 found = [
                     (*row[:at], row[at](transaction), *row[at + 1 :]) if callable(row[at]) else row
                     for row in yielding(found)

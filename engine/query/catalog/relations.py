@@ -13,6 +13,7 @@ from exdbsql.engine.query.catalog.policies import policies_in
 from exdbsql.engine.query.catalog.schema_objects import collation_oid, listed_objects
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
 from exdbsql.engine.query.catalog.types import type_row
+from exdbsql.engine.query.functions.coordination_functions import frozen_id
 from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.changes.policy_entries import security_of
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name
@@ -20,6 +21,8 @@ from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.partition_tree import default_partition, is_valid_index, key_as_index
 from exdbsql.schema.model.publications import DEFAULT_IDENTITY
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.shown_text import shown_text
 from exdbsql.schema.model.table import Check, Column, CommentKey, Identity, IndexDef, Table, UniqueKey
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN
 from exdbsql.schema.values.array import Array
@@ -52,7 +55,7 @@ def _class_row(source: CatalogSource, key: ObjectKey, name: str, kind: str, colu
 def _storage(table: str) -> dict[str, Any]:
     """The columns that describe stored rows. A catalog has none."""
     if (system := stored_system_relation(table)) is not None:
-        return row(relisshared=system.is_shared, relfilenode=0, relreplident="n")
+        return row(relisshared=system.is_shared, relfilenode=0, relreplident="n", reltuples=0.0)
     return row(reltuples=partial(sizes.row_count, table, None), relpages=partial(sizes.page_count, table, None))
 
 
@@ -62,7 +65,7 @@ def pg_class(source: CatalogSource) -> Rows:
         key, indexes = ObjectKey("table", name), source.table_indexes[name]
         yield _class_row(source, key, name, "r" if table.query is None else "m", len(table.columns)) | row(
             relhasindex=bool(indexes), relchecks=len(table.checks), relispopulated=table.is_populated,
-            **_storage(name),
+            relfrozenxid=frozen_id, relminmxid=1, **_storage(name),
         ) | partitions.table_columns(source, table)  # fmt: skip
         for index in indexes:
             yield _class_row(source, key, index.name, "i", len(index.columns) + len(index.include)) | row(
@@ -327,8 +330,10 @@ def pg_namespace(source: CatalogSource) -> Rows:
 
 def pg_rewrite(source: CatalogSource) -> Rows:
     """The rows of ``pg_rewrite``."""
-    for name in source.queries:
-        yield source.oid_of.rule(name), "_RETURN", source.oid_of.relation(name), "1", "O", True, "<>", None
+    qualified = Names(source.dictionary, source.names.path._replace(schemas=()))
+    for name, query in source.queries.items():
+        action = shown_text(query, qualified)
+        yield source.oid_of.rule(name), "_RETURN", source.oid_of.relation(name), "1", "O", True, "<>", action
 
 
 def pg_tablespace(source: CatalogSource) -> Rows:

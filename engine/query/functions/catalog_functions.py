@@ -14,7 +14,7 @@ from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.txn.session_sequences import SessionSettings
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.extensions.manifests import extensions
-from exdbsql.schema.lexer.identifiers import NOT_A_NAME
+from exdbsql.schema.lexer.identifiers import COLUMN_NAME_WORDS, FUNCTION_NAME_WORDS, RESERVED_WORDS
 from exdbsql.schema.types.catalog_types import INT2VECTOR, NUMBERED_ELEMENT, OIDVECTOR
 from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, CHAR, INTEGER, NAME, NUMERIC, OID, TEXT, SqlType, array_of
@@ -26,6 +26,11 @@ EXTENSIONS: Final = [
     ("plpgsql", "1.0", "PL/pgSQL procedural language"),
 ]
 """The name, version and comment of each available extension."""
+_ENCODING_NAMES: Final = """
+    SQL_ASCII EUC_JP EUC_CN EUC_KR EUC_TW EUC_JIS_2004 UTF8 MULE_INTERNAL LATIN1 LATIN2 LATIN3 LATIN4 LATIN5 LATIN6
+    LATIN7 LATIN8 LATIN9 LATIN10 WIN1256 WIN1258 WIN866 WIN874 KOI8R WIN1251 WIN1252 ISO_8859_5 ISO_8859_6 ISO_8859_7
+    ISO_8859_8 WIN1250 WIN1253 WIN1254 WIN1255 WIN1257 KOI8U SJIS BIG5 GBK UHC GB18030 JOHAB SHIFT_JIS_2004"""
+_ENCODINGS: Final = dict(enumerate(_ENCODING_NAMES.split()))
 
 
 def _session_settings(transaction: Any) -> SessionSettings | None:
@@ -97,7 +102,13 @@ def _numbered(values: Array) -> list[tuple[Array]]:
 
 
 def _keywords() -> list[tuple[str, str]]:
-    return [(word, "R") for word in sorted(NOT_A_NAME)]
+    categories = dict.fromkeys(COLUMN_NAME_WORDS, "C") | dict.fromkeys(FUNCTION_NAME_WORDS, "T")
+    return [(word, categories.get(word, "R")) for word in sorted(RESERVED_WORDS)]
+
+
+def _encoding_number(name: str) -> int:
+    key = re.sub("[^A-Z0-9]", "", name.upper())
+    return next((number for number, known in _ENCODINGS.items() if known.replace("_", "") == key), -1)
 
 
 def _pretty_size(size: Decimal) -> str:
@@ -120,19 +131,8 @@ def _size_in_bytes(text: str) -> int:
 
 
 def _functions() -> list[Function]:
-    made = [
-        _function(name, (BIGINT,), BOOLEAN, "({0} is not None)")
-        for name in (
-            *(
-                "pg_conversion_is_visible",
-                *(f"pg_ts_{kind}_is_visible" for kind in ("config", "dict", "parser", "template")),
-            ),
-            "pg_opclass_is_visible",
-            "pg_opfamily_is_visible",
-        )
-    ]
+    made = []
     for more in ((), (BOOLEAN,)):
-        made.append(_function("pg_get_ruledef", (BIGINT, *more), TEXT, "None", nullable=True))
         made.append(
             _function(
                 "current_setting",
@@ -153,8 +153,8 @@ def _functions() -> list[Function]:
             names=(("set_config", _set_config),),
             volatility="volatile",
         ),
-        _function("pg_encoding_to_char", (INTEGER,), TEXT, "({0} is not None and 'UTF8')"),
-        _function("pg_char_to_encoding", (TEXT,), INTEGER, "(6 if {0}.upper() in ('UTF8', 'UTF-8') else -1)"),
+        Function.by("pg_encoding_to_char", (INTEGER,), TEXT, lambda number: _ENCODINGS.get(number, "")),
+        Function.by("pg_char_to_encoding", (TEXT,), INTEGER, _encoding_number),
         _function("getdatabaseencoding", (), TEXT, "'UTF8'"),
         _function("pg_is_in_recovery", (), BOOLEAN, "in_recovery(txn)", names=(("in_recovery", _is_in_recovery),)),
         _function("pg_is_other_temp_schema", (BIGINT,), BOOLEAN, "({0} is None)"),

@@ -5,7 +5,7 @@ from itertools import product
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.signatures import Function
-from exdbsql.engine.txn.system.transaction_ids import FIRST_NORMAL_ID
+from exdbsql.engine.txn.system.transaction_ids import FIRST_ID, FIRST_NORMAL_ID
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, TEXT, XID, SqlType
 from exdbsql.schema.values.jenkins_hash import hash_text, hash_text_extended
@@ -43,6 +43,13 @@ def _id_age(transaction: Any, short_id: int) -> int:
         return 2**31 - 1
     upcoming: int = ask_ids(transaction, "upcoming")
     return (upcoming - short_id + 2**31) % 2**32 - 2**31
+
+
+def frozen_id(transaction: Any) -> int:
+    """``datfrozenxid`` and ``relfrozenxid``. Rows store no IDs, so it follows the newest one."""
+    has_session = transaction is not None and transaction.given_values.locker is not None
+    short_id: int = (ask_ids(transaction, "upcoming") - 1) % 2**32 if has_session else FIRST_ID
+    return short_id if short_id >= FIRST_NORMAL_ID else 2**32 - 1
 
 
 def _functions() -> Iterator[Function]:

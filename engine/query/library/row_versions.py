@@ -71,12 +71,22 @@ class RowFinder:
         return self._all_keys.get(identifier)
 
 
+def hashed_place(row: tuple[Any, ...]) -> int:
+    """The ``ctid`` of a catalog's row. It has the 48 bits of PostgreSQL's type."""
+    return int.from_bytes(blake2b(pack(row), digest_size=6).digest())
+
+
+def hashed_version(row: tuple[Any, ...]) -> int:
+    """The ``xmin`` of a row without counted updates."""
+    return max(int.from_bytes(blake2b(pack(row), digest_size=4).digest()) >> 1, FIRST_NORMAL_ID)
+
+
 def row_version(txn: Transaction, table: str, is_returned: bool, row_id: int | None, *row: Any) -> int:
     """The ``xmin`` of a row: a hash of its values plus its update count. It also fits a signed 32-bit integer.
 
     `is_returned` means that the row is the result of a change, which may not be in the write buffer yet.
     """
-    version = max(int.from_bytes(blake2b(pack(row), digest_size=4).digest()) >> 1, FIRST_NORMAL_ID)
+    version = hashed_version(row)
     store, session = txn.table(table), txn.given_values.locker
     is_counted = session is not None and session.counts_updates(store)
     if (key := row_id if store.key_of is None else store.key_of(row)) is not None:

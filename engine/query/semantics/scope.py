@@ -51,6 +51,7 @@ class Source:
         joined: the columns, if it is the alias of a join, whose `rel` no plan node provides, or a view being changed.
         origins: those of the columns, unless it is a stored table.
         system: set for a table that has the columns ``ctid``, ``xmin`` and ``xmax``.
+        is_catalog: it is a table of ``pg_catalog``, which has system columns of its own.
         row_type: the composite type of the rows of a view or a function.
         used: if set, collects the positions of the columns that the statement refers to.
         item: the node that brings it into the statement.
@@ -75,6 +76,7 @@ class Source:
     used: set[int] | None = None
     item: syntax.FromItem | None = None
     fields_of: Sequence[tuple[str, Sequence[str]]] = ()
+    is_catalog: bool = False
 
     def __post_init__(self) -> None:
         if self.table is not None:

@@ -2,7 +2,7 @@
 
 1. An object has one metadata row, and a row for each page that was written. Missing bytes read as zeros.
 2. Every change rewrites the metadata row. Writers of one object therefore wait or conflict there, and need no other lock.
-3. The rows name databases and roles by OID, so renaming these changes no row.
+3. The rows name databases by `Oids.database_key` and roles by OID, so renaming these changes no row.
 """
 
 from collections.abc import Iterable, Iterator
@@ -41,7 +41,9 @@ class LargeObjects:
     """The objects of one database, by default the session's. The caller checks privileges."""
 
     def __init__(self, txn: Transaction, database: int | None = None) -> None:
-        self.database = txn.dictionary.oid_of.database(txn.given_values.path.database) if database is None else database
+        self.database = (
+            txn.dictionary.oid_of.database_key(txn.given_values.path.database) if database is None else database
+        )
         self._txn, stores = txn, txn._database.tables_by_id
         self._metadata, self._pages = stores[LARGE_OBJECTS.id], stores[LARGE_OBJECT_PAGES.id]
         for store in self._metadata, self._pages:

@@ -71,9 +71,9 @@ def follow_ddl(txn: Transaction, statement: DdlStatement, before: Dictionary) ->
         return
     match statement:
         case DropDatabase(name=name) if name in before.databases:
-            _unlink_all(LargeObjects(txn, before.oid_of.database(name)))
+            _unlink_all(LargeObjects(txn, before.oid_of.database_key(name)))
         case CreateDatabase(name=name):  # A concurrent commit may have left objects in a dropped one of this OID.
-            _unlink_all(LargeObjects(txn, txn.below.oid_of.database(name)))
+            _unlink_all(LargeObjects(txn, txn.below.oid_of.database_key(name)))
         case AccessChange(action=DropRoles(names=names)):
             for name in names:
                 if dependents := list(islice(_dependents(txn, before, name), _LISTED)):
@@ -95,7 +95,7 @@ def _naming(objects: LargeObjects, access: Access, roles: Sequence[str]) -> Iter
 
 def _dependents(txn: Transaction, dictionary: Dictionary, role: str) -> Iterator[str]:
     for database in dictionary.databases:
-        for one in _naming(LargeObjects(txn, dictionary.oid_of.database(database)), dictionary.access, [role]):
+        for one in _naming(LargeObjects(txn, dictionary.oid_of.database_key(database)), dictionary.access, [role]):
             yield f"{'owner of' if one.acl(dictionary.access).owner == role else 'privileges for'} {one.key}"
 
 

@@ -9,7 +9,7 @@ Transaction control follows https://www.postgresql.org/docs/current/sql-begin.ht
     SET TRANSACTION mode, …                  SET SESSION CHARACTERISTICS AS TRANSACTION mode, …
     SET TRANSACTION SNAPSHOT 'identifier'
     SET [SESSION | LOCAL] name {TO | =} value        RESET {name | ALL}        SHOW name…
-    DISCARD {ALL | PLANS | SEQUENCES | TEMP}
+    DISCARD {ALL | PLANS | SEQUENCES | TEMP}         CHECKPOINT
     DECLARE, FETCH, MOVE, CLOSE              :mod:`exdbsql.commands.declared_cursors`
     CREATE [kind | TEMP] TABLE [IF NOT EXISTS] t [(name, …)] AS query [WITH [NO] DATA]
     TRUNCATE [TABLE] t, … [RESTART IDENTITY] [CASCADE]
@@ -277,8 +277,14 @@ class InvalidateConstraints:
     query: str
 
 
+@lazy_dataclass(frozen=True)
+class Checkpoint:
+    """CHECKPOINT."""
+
+
 Control = (
     Begin
+    | Checkpoint
     | Commit
     | Rollback
     | SetSavepoint
@@ -666,6 +672,7 @@ _READERS: dict[str, Callable[[UtilityReader], Control | None]] = {
     "gather": partial(read_exchange, push=False),
     "evict": read_evict,
     "quarantine": read_quarantine,
+    "checkpoint": lambda _: Checkpoint(),
     "vacuum": read_vacuum,
     "analyze": read_analyze,
     "analyse": read_analyze,

@@ -19,7 +19,6 @@ CONSTANTS: Final = {
     "pg_indexam_progress_phasename(oid, int8) text": None,
     "pg_jit_available() bool": False,
     "pg_last_xact_replay_timestamp() timestamptz": None,
-    "pg_notification_queue_usage() float8": 0.0,
     "pg_relation_filepath(regclass) text": None,
     "pg_restore_attribute_stats(any...) bool": False,
     "pg_restore_relation_stats(any...) bool": False,
@@ -31,6 +30,7 @@ CONSTANTS: Final = {
 The two functions of ``pg_dump --statistics`` report that they have stored nothing. The planner samples the rows.
 """
 
+_FILES: Final = "name text, size int8, modification timestamptz"
 OF_SESSION: Final = {
     "inet_client_addr() inet": "client_views.client_address",
     "inet_client_port() int4": "client_views.client_port",
@@ -45,6 +45,12 @@ OF_SESSION: Final = {
     "pg_get_wal_replay_pause_state() text": "node_views.pause_state",
     "pg_last_wal_receive_lsn() pg_lsn": "node_views.received_position",
     "pg_last_wal_replay_lsn() pg_lsn": "node_views.replayed_position",
+    f"pg_ls_archive_statusdir() {_FILES}": "files.archive_states",
+    **{f"pg_ls_{kind}dir() {_FILES}": "files.absent" for kind in ("log", "logicalmap", "logicalsnap")},
+    f"pg_ls_replslotdir(text) {_FILES}": "files.of_slot",
+    **{f"pg_ls_tmpdir({tablespace}) {_FILES}": "files.temporary" for tablespace in ("", "oid")},
+    f"pg_ls_waldir() {_FILES}": "files.log_segments",
+    "pg_notification_queue_usage() float8": "views.queue_usage",
     "pg_stat_reset() void": "views.reset",
     "pg_stat_reset_single_table_counters(oid) void": "views.reset_table",
     "pg_stat_reset_shared(text) void": "views.reset_shared",
@@ -195,8 +201,7 @@ _REFUSED: Final = """
     pg_event_trigger_table_rewrite_oid pg_event_trigger_table_rewrite_reason pg_extension_config_dump
     pg_get_catalog_foreign_keys pg_get_multixact_members pg_get_wal_resource_managers
     pg_import_system_collations pg_last_committed_xact pg_log_backend_memory_contexts pg_logical_emit_message
-    pg_ls_archive_statusdir pg_ls_dir pg_ls_logdir pg_ls_logicalmapdir
-    pg_ls_logicalsnapdir pg_ls_replslotdir pg_ls_tmpdir pg_ls_waldir pg_mcv_list_items pg_nextoid pg_prepared_xact
+    pg_ls_dir pg_mcv_list_items pg_nextoid pg_prepared_xact
     pg_promote pg_read_binary_file pg_read_file pg_read_file_old pg_reload_conf pg_replication_origin_advance
     pg_replication_origin_create pg_replication_origin_drop pg_replication_origin_oid pg_replication_origin_progress
     pg_replication_origin_session_is_setup pg_replication_origin_session_progress

@@ -14,6 +14,7 @@ from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.threads.preemption import blocking, give_way
 from exdbsql.session.session import Session, SessionRegistry
 from exdbsql.session.system.client_views import ClientViews
+from exdbsql.session.system.file_listings import FileListings
 from exdbsql.session.system.lock_status import blocking_pids, lock_status, lock_type, transaction_id
 from exdbsql.session.system.node_views import NodeViews
 from exdbsql.session.system.segment_functions import SegmentFunctions
@@ -42,6 +43,11 @@ class Activity:
     def node_views(self) -> NodeViews:
         """The views about the node and its replication."""
         return NodeViews(self._session, self._database)
+
+    @property
+    def files(self) -> FileListings:
+        """The listings of the node's files."""
+        return FileListings(self._session, self._database)
 
     @property
     def slots(self) -> Any:
@@ -79,7 +85,7 @@ class Activity:
 
     def locks(self) -> list[dict[str, object]]:
         """The rows of ``pg_locks``, by column name."""
-        return lock_status(self._database)
+        return lock_status(self._database, self._session)
 
     def blocking_pids(self, pid: int) -> list[int]:
         """``pg_blocking_pids``."""

@@ -7,6 +7,7 @@ from typing import Final
 
 from exdbsql.cluster.locks.overlap import ALL
 from exdbsql.cluster.locks.table import LockInfo, LockRequest, Space
+from exdbsql.schema.catalogs.declarations import CATALOGS
 from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.session.session import Session, SessionRegistry
 
@@ -20,11 +21,11 @@ def lock_type(space: Space) -> str:
     return "object" if space == modes.CATALOG else str(space[0])
 
 
-def lock_status(database: SessionRegistry) -> list[dict[str, object]]:
+def lock_status(database: SessionRegistry, reader: Session) -> list[dict[str, object]]:
     """One row for each held or awaited lock.
 
     The row locks of a session appear once per table and mode. An awaited row appears separately, with a number in
-    `page` that its holders and waiters share.
+    `page` that its holders and waiters share. Tools expect at least the reader's lock on ``pg_locks`` itself.
     """
     sessions = {session.coordination.owner: session for session in database.sessions()}
     locks = [lock for lock in database.locks.listing() if lock.owner in sessions]
@@ -64,7 +65,9 @@ def lock_status(database: SessionRegistry) -> list[dict[str, object]]:
             relation = database.engine.tables_by_id.get(table_id) or database.engine.dictionary.sequence_by_id(table_id)
             row["relation"] = None if relation is None else database.engine.dictionary.oid_of.relation(relation.name)
         rows[tuple(row.items())] = row
-    return [*rows.values(), *_id_locks(sessions.values())]
+    own = _holder(reader) | {"locktype": "relation", "mode": "AccessShareLock", "granted": True}
+    own |= {"database": reader.dictionary.oid_of.database(reader.path.database), "relation": CATALOGS["pg_locks"]}
+    return [*rows.values(), *_id_locks(sessions.values()), own]
 
 
 def _holder(session: Session) -> dict[str, object]:

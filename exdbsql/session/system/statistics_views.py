@@ -9,6 +9,7 @@ from time import time
 from typing import Final
 
 from exdbsql.engine.log.counters import LogCounters
+from exdbsql.engine.mvcc.tables.row_counts import RowCounts
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.status import database_status, may_read_statements
@@ -31,7 +32,7 @@ _NO_BLOCKS: Final[dict[str, object]] = dict.fromkeys(
     ),
     0,
 )
-"""PostgreSQL's buffers and temporary files do not exist."""
+"""PostgreSQL's buffers do not exist, and temporary files are counted only for each database."""
 _NO_PLANS: Final = dict.fromkeys(("plans", *(f"{of}_plan_time" for of in ("total", "min", "max", "mean", "stddev"))), 0)
 """Planning is not tracked, which is also PostgreSQL's default."""
 
@@ -73,6 +74,10 @@ class StatisticsViews:
     def start_time(self) -> datetime:
         """When the database was opened."""
         return datetime.fromtimestamp(self._statistics.started_at, UTC)
+
+    def queue_usage(self) -> float:
+        """``pg_notification_queue_usage``: that of the node's fullest listener."""
+        return max((queue.usage for queue in self._database.broker.queues.copy()), default=0.0)
 
     def clear_snapshot(self) -> str:
         """``pg_stat_clear_snapshot`` has no effect, because a transaction never caches statistics."""
@@ -121,6 +126,7 @@ class StatisticsViews:
             rows = self._database.engine.row_counts.total(name, self._stores_in(name))
             yield {
                 **_NO_BLOCKS,
+                **self._database.engine.disk.temporary_files.totals[name],
                 "datid": self._database.engine.dictionary.oid_of.database(name),
                 "datname": name or self._database.name,
                 "numbackends": len(self._database.sessions_in(name)),
@@ -139,7 +145,11 @@ class StatisticsViews:
         self._session.require_superuser("reset statistics")
         database = self._session.path.database
         self._reset_tables(self._stores_in(database))
+        temporary = self._session.block.temporary_catalog
+        for store in temporary.own.values() if temporary else ():
+            store.counts = RowCounts()
         self._database.engine.row_counts.forget(database)
+        self._database.engine.disk.temporary_files.totals[database].clear()
         self._statistics.reset(database)
         return ""
 
@@ -184,11 +194,14 @@ class StatisticsViews:
             self._log_counters().reset_writes()
         elif target == "bgwriter":
             self._log_counters().reset_checkpoints()
+        elif target == "archiver":
+            self._database.backups.archive_figures.clear()
         return ""
 
     def archiver(self) -> Rows:
-        """``pg_stat_archiver``. No log file is ever archived."""
-        yield {"archived_count": 0, "failed_count": 0, "stats_reset": self._reset_time("archiver")}
+        """``pg_stat_archiver``. It counts the uploads of commits."""
+        figures = self._database.backups.archive_figures
+        yield {"archived_count": 0, "failed_count": 0, **figures, "stats_reset": self._reset_time("archiver")}
 
     def prefetches(self) -> Rows:
         """``pg_stat_recovery_prefetch``. Recovery prefetches no blocks."""

@@ -249,3 +249,17 @@ def test_a_new_increment_does_not_move_an_unused_sequence(archive, reset):
     with archive.connect() as con:
         archive.write(con, "CREATE SEQUENCE s", reset, CREATE, "ALTER SEQUENCE s INCREMENT 10")
     assert archive.restored("SELECT nextval('s')") == [50]
+
+
+def test_sql_shows_a_failing_archive(archive, monkeypatch):
+    query = """SELECT current_setting('archive_mode'), archived_count > 0, last_failed_time > last_archived_time,
+        split_part(name, '.', 2) FROM pg_stat_archiver, pg_ls_archive_statusdir()"""
+    with archive.connect() as con:
+        archive.write(con, CREATE)
+        monkeypatch.setattr(Store, "put", down)
+        con.execute(INSERT)
+        eventually(lambda: con.execute(query).fetchall() == [("on", True, True, "ready")])
+        monkeypatch.setattr(Store, "put", PUT)
+        eventually(lambda: con.execute(query).fetchall() == [("on", True, False, "done")])
+        con.execute("SELECT pg_stat_reset_shared('archiver')")
+        assert con.execute("SELECT failed_count, last_failed_time FROM pg_stat_archiver").fetchall() == [(0, None)]

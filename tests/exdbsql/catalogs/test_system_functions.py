@@ -54,6 +54,23 @@ QUERIES = [
     "SELECT version FROM pg_available_extension_versions() WHERE name = 'plpgsql'",
     "SELECT pg_settings_get_flags('port'), pg_settings_get_flags('absent'), pg_column_compression(1)",
     "SELECT set_config('log_statement', 'NONE', false), set_config('wal_sender_timeout', '2000', false)",
+    "SELECT pg_encoding_to_char(n), pg_char_to_encoding(lower(pg_encoding_to_char(n))) FROM generate_series(-1, 42) n",
+    "SELECT word, catcode FROM pg_get_keywords() WHERE catcode <> 'U' ORDER BY 1",
+    """SELECT replace(pg_get_ruledef(oid), pg_get_viewdef(ev_class), ''), pg_get_ruledef(1, true)
+    FROM pg_rewrite WHERE ev_class = 's.v'::regclass""",
+    "CREATE EXTENSION pg_trgm SCHEMA s",
+    """SELECT DISTINCT opcname, pg_opclass_is_visible(oid), pg_opfamily_is_visible(opcfamily), pg_conversion_is_visible(1)
+    FROM pg_opclass WHERE opcname IN ('int4_ops', 'gin_trgm_ops') ORDER BY 1""",
+    *(
+        f"SELECT DISTINCT pg_ts_{kind}_is_visible(oid), pg_ts_{kind}_is_visible(1) FROM pg_ts_{kind}"
+        for kind in ("config", "dict", "parser", "template")
+    ),
+    """SELECT amname, p, pg_indexam_has_property(oid, 'can_' || p)
+    FROM pg_am, unnest('{order,unique,multi_col,include,exclude,fly}'::text[]) p ORDER BY 1, 2""",
+    """SELECT pg_index_has_property('s.g'::regclass, p), pg_index_column_has_property('s.g'::regclass, 1, p)
+    FROM unnest('{asc,orderable,returnable,backward_scan,distance_orderable}'::text[]) p""",
+    "SELECT relation::regclass::text, mode, granted FROM pg_locks WHERE pid = pg_backend_pid() AND database > 0",
+    "SELECT oid >= 16384 FROM pg_database WHERE datname = current_database()",
     "SET wal_level = logical",
     "CREATE TABLE s.l (LIKE pg_class); INSERT INTO s.l TABLE pg_class; CREATE TABLE s.m (LIKE pg_stat_activity)",
     "SELECT attname, attnotnull FROM pg_attribute WHERE attrelid = 's.l'::regclass AND attnum > 0 ORDER BY attnum",

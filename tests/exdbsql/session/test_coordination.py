@@ -106,10 +106,11 @@ def test_pg_locks_and_the_search_path(con):
     value(con, "pg_advisory_lock_shared(-2)")
     assert con.execute(
         "SELECT locktype, relation = 's.t'::regclass, classid, objid, objsubid, mode FROM pg_locks "
-        "JOIN pg_database d ON d.oid = database WHERE granted AND pid = pg_backend_pid() ORDER BY 1"
+        "JOIN pg_database d ON d.oid = database WHERE granted AND pid = pg_backend_pid() ORDER BY 1, 6"
     ).fetchall() == [
         ("advisory", None, 2**32 - 1, 2**32 - 2, 1, "ShareLock"),
         ("relation", True, None, None, None, "AccessExclusiveLock"),
+        ("relation", False, None, None, None, "AccessShareLock"),
     ]
 
 

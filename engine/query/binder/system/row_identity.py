@@ -8,6 +8,8 @@ from typing import Final, NamedTuple
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.model.partition_tree import ancestors_of
+from exdbsql.schema.model.row_types import system_table
+from exdbsql.schema.model.table import Table
 
 
 class Row(NamedTuple):
@@ -84,8 +86,12 @@ class RowIdentity:
         equal = (all(agree(Cell(one, at), Cell(other, at)) for at in key) for key in keys)
         return not (one.use and other.use) or any(equal)
 
+    def table(self, row: Row) -> Table:
+        """The table or catalog of a row."""
+        return system_table(row.table) or self._context.dictionary.tables[row.table]
+
     def _root(self, row: Row) -> str:
-        table = self._context.dictionary.tables[row.table]
+        table = self.table(row)
         return [table, *ancestors_of(self._context.dictionary, table)][-1].name
 
     def _agree(self, one: Cell, other: Cell) -> bool:
@@ -108,7 +114,7 @@ class RowIdentity:
     def _keys(self, row: Row, *, takes_any: bool = False) -> list[Sequence[str | int]]:
         """With `takes_any`, or if the table declares no key, any column may serve as one."""
         dictionary = self._context.dictionary
-        table = dictionary.tables[row.table]
+        table = self.table(row)
         names = table.column_names
         unique = [*table.unique_keys, *(one.as_key() for one in dictionary.indexes_of(row.table) if one.unique)]
         keys = [key.columns for key in unique if key.columns and set(key.columns) <= set(names)]

@@ -1,4 +1,4 @@
-"""Binds the system columns ``ctid``, ``xmin`` and ``xmax``.
+"""Binds the system columns ``ctid``, ``xmin`` and ``xmax``, and for catalogs also ``cmin`` and ``cmax``.
 
 Rows have no pages and store no transaction IDs. ``ctid`` identifies a row, ``xmin`` changes with each update, and
 ``xmax`` tells an inserted row from an updated one in RETURNING. A use that needs more than that is rejected, here or in
@@ -14,9 +14,16 @@ from functools import partial
 from typing import Final
 
 from exdbsql.engine.query.binder.system.partition_columns import needs_leaves, partitioned_scan
+from exdbsql.engine.query.catalog.readers import MEASURED
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr
 from exdbsql.engine.query.ir.plan import Scan
-from exdbsql.engine.query.library.row_versions import row_identifier, row_version, version_in_leaf
+from exdbsql.engine.query.library.row_versions import (
+    hashed_place,
+    hashed_version,
+    row_identifier,
+    row_version,
+    version_in_leaf,
+)
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source, SystemColumns
 from exdbsql.schema import sqlstate
@@ -25,7 +32,8 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax import tree
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, TID, XID
 
-NAMES: Final = ("ctid", "xmin", "xmax")
+_OF_TABLES: Final = ("ctid", "xmin", "xmax")
+NAMES: Final = (*_OF_TABLES, "cmin", "cmax")
 _NEED_KEYS: Final = re.compile("ctid|xmin", re.IGNORECASE)
 
 
@@ -65,6 +73,8 @@ def resolve(scope: Scope, node: syntax.ColumnRef) -> Expr:
     """Resolve a reference to one of `NAMES`. An ordinary column of that name takes precedence."""
     context, name = scope.context, node.parts[-1]
     source = _owner(scope, node)
+    if source is not None and source.is_catalog:
+        return _of_catalog(context, source, node)
     if source is None or source.system is None:
         return scope.resolve(node)
     if source.on_read is not None:
@@ -86,6 +96,20 @@ def resolve(scope: Scope, node: syntax.ColumnRef) -> Expr:
     )
 
 
+def _of_catalog(context: StatementContext, source: Source, node: syntax.ColumnRef) -> Expr:
+    """A computed row has only its values. Its ``tableoid`` is NULL where an outer join has found no row."""
+    name, marker = node.parts[-1], context.made[f"tableoid {source.rel}"]
+    if name not in ("ctid", "xmin"):
+        return Call(XID, True, name, "({0} and 0)", (marker,))
+    if name == "ctid":
+        _check_identifier_use(context, node)
+    context.reads_xmin |= name == "xmin"
+    values = [source.implicit_column(at) for at, column in enumerate(source.names) if column not in MEASURED]
+    template = f"({{{len(values)}}} and of_values(({''.join(f'{{{i}}}, ' for i in range(len(values)))})))"
+    kind, function = (XID, hashed_version) if name == "xmin" else (TID, hashed_place)
+    return Call(kind, True, name, template, (*values, marker), False, names=(("of_values", function),))
+
+
 def _version(context: StatementContext, source: Source, system: SystemColumns) -> Expr:
     assert source.table is not None
     values = map(source.implicit_column, range(len(source.names)))
@@ -104,16 +128,22 @@ def _owner(scope: Scope, node: syntax.ColumnRef) -> Source | None:
     *qualifier, name = node.parts
     if qualifier:
         source = scope.qualifier(qualifier, node)
-        return source if source.system is not None and name not in source.names else None
+        return source if _having([source], name) and name not in source.names else None
     for level in scope.outwards():
         if level.has_column(name):
             break
-        found = [source for source in level.sources if source.system is not None]
+        found = _having(level.sources, name)
         if len(found) > 1:
             raise scope.context.error(node, f'column reference "{name}" is ambiguous', sqlstate.AMBIGUOUS_COLUMN)
         if found:
             return found[0]
     return None
+
+
+def _having(sources: list[Source], name: str) -> list[Source]:
+    """The sources with a system column. A table takes precedence over a catalog."""
+    tables = [one for one in sources if one.system is not None and name in _OF_TABLES]
+    return tables or [one for one in sources if one.is_catalog]
 
 
 def _enclosing(context: StatementContext, node: syntax.Node) -> Iterator[tuple[syntax.Node, syntax.Node]]:

@@ -87,6 +87,7 @@ def _catalog_scan(binder: "FromBinder", node: syntax.TableRef, alias: str, rel: 
         context.requirements.append(Requirement(ObjectKey(relation.kind, stored), "SELECT"))
     source = _add(binder, node, alias, rel, relation.oid, [(one.name, one.type) for one in system_columns(relation)])
     source.schemas, source.used = (relation.schema,), used
+    source.is_catalog = (relation.schema, relation.kind) == ("pg_catalog", "table")
     source.row_type = row_type(table) if (table := system_table(stored)) else None
     if relation.session:  # The use of ``txn.`` tells the planner that the rows depend on the session's state.
         template = "system_rows(txn and txn.given_values.settings)"

@@ -32,6 +32,8 @@ from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.statements import Change, Insert, as_tuple
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.txn.routine_host import RoutineCall
+from exdbsql.schema.lexer.stored_names import stored_name
+from exdbsql.schema.model.row_types import system_table
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, XID, SqlType
 
@@ -182,7 +184,7 @@ class VersionFlow:
         return self._values(node.returning.exprs if node.returning else ())
 
     def _scan(self, rel: int, row: Row) -> None:
-        names = self.context.dictionary.tables[row.table].column_names
+        names = self._identity.table(row).column_names
         self._rows[rel], self._rels[rel] = row, [frozenset({Trace(Cell(row, name))}) for name in names]
 
     @recursive
@@ -204,6 +206,10 @@ class VersionFlow:
             case p.CteScan():
                 self._rels[node.rel] = self._ctes.get(node.cte, ())
                 self._ctes[node.cte] = [frozenset(map(self._in_next_use, one)) for one in self._rels[node.rel]]
+            case p.FunctionScan(calls=[e.Call(name="system_rows")]) if catalog := system_table(
+                stored_name("", "pg_catalog", node.alias)
+            ):
+                self._scan(node.rel, Row(catalog.name, (next(self._uses),)))
             case p.FunctionScan():
                 self._rels[node.rel] = [
                     field(value, at)

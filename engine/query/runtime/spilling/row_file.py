@@ -36,7 +36,7 @@ class RowFile(Sequence[Any]):
         except OSError as problem:
             raise _error(problem) from None
         finalize(self, self._file.close)
-        self._area = area
+        self._area, self._usage = area, area.track_file()
         self._offsets, self._first_rows, self._checksums = array("Q", [0]), array("Q", [0]), array("I")
         self._last_read: tuple[int, list[Any]] = -1, []
         self.extend(rows)
@@ -74,6 +74,7 @@ class RowFile(Sequence[Any]):
                 rest = rest[self._file.write(rest) :]
         except OSError as problem:
             raise _error(problem) from None
+        self._usage.grow(len(data))
         self._offsets.append(self._offsets[-1] + len(data))
         self._first_rows.append(len(self) + len(rows))
         self._checksums.append(crc32(data))

@@ -2,10 +2,13 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from decimal import Decimal
+from functools import partial
 from itertools import chain, islice, zip_longest
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from exdbsql.engine.disk.temporary_files import FileUsage
+from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.threads.preemption import give_way, preempted
@@ -38,6 +41,7 @@ class WorkArea(NamedTuple):
 
     size_bytes: int
     folder: Path | None
+    track_file: Callable[[], FileUsage]
     keep_reserve: Callable[[int], None] | None = None
 
     def chunks(self, rows: Iterable[Any]) -> Iterator[Chunk]:
@@ -67,15 +71,16 @@ class WorkArea(NamedTuple):
 
 def work_area(txn: Transaction) -> WorkArea:
     """The area for each operator of a statement."""
-    return work_area_in(txn._database, txn.given_values.work_memory)
+    return work_area_in(txn._database, txn.given_values)
 
 
-def work_area_in(database: EngineState, limit: int | None) -> WorkArea:
+def work_area_in(database: EngineState, session: SessionValues) -> WorkArea:
     """The area under a session's `work_mem`."""
-    size = database.placement.spill_bytes
+    size, limit = database.placement.spill_bytes, session.work_memory
     return WorkArea(
         min(size, limit // _AREAS_PER_STATEMENT) if limit else size,
         database.disk.temporary_folder(),
+        partial(database.disk.temporary_files.add, session.path.database),
         database.disk.keep_reserve,
     )
 

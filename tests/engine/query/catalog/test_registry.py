@@ -90,9 +90,7 @@ def test_a_module_adds_its_entries():
 
 def test_counters_that_are_not_measured_are_null(con):
     con.execute("INSERT INTO t DEFAULT VALUES")
-    assert con.execute("SELECT n_live_tup, seq_scan, vacuum_count FROM pg_stat_user_tables").fetchall() == [
-        (1, None, None)
-    ]
+    assert con.execute("SELECT n_live_tup, seq_scan, idx_scan FROM pg_stat_user_tables").fetchall() == [(1, None, None)]
     assert con.execute("SELECT indexrelname, idx_scan FROM pg_stat_user_indexes").fetchall() == [("t_pkey", None)]
 
 
