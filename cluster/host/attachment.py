@@ -10,6 +10,7 @@ requires consent, because no other node may have these rows. An absent member mu
 """
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 
 from exdbsql.cluster.core.phases import HALTED
 from exdbsql.cluster.host.incarnations import RuntimeFactory, usable
@@ -18,7 +19,11 @@ from exdbsql.cluster.host.runtime import Runtime
 from exdbsql.cluster.parameters import ClusterParams, wrong
 from exdbsql.cluster.replica.machine import CountedMachine
 from exdbsql.cluster.threads.request_queue import Request
-from exdbsql.schema.errors import ClusterError, Error
+from exdbsql.cluster.threads.waits import Wait
+from exdbsql.schema.errors import ClusterError, ClusterStoppedError, Error, OperationalError
+from exdbsql.schema.sqlstate import QUERY_CANCELED
+
+_POLL_S = 0.1
 
 
 def refuse_another_cluster(another: bool) -> None:
@@ -110,9 +115,28 @@ class Attachment:
             else:
                 request.settle(None)
 
-        result = self._listener.call("attach()", attach, timeout, detached_too=True)
+        self._listener.wait_heard("attach()", timeout)
+        result = self._listener.call("attach()", attach, detached_too=True)
         if isinstance(result, Error):
             raise result
+
+    def wait_joined(self, is_over: Callable[[], bool], timeout: float | None, wait: Wait) -> None:
+        """Wait until `is_over`, or until the node has had no leader for `timeout` seconds.
+
+        The time for which the listener is busy does not count, because the status is then out of date.
+        """
+
+        def find_leader(request: Request) -> None:
+            if wait.begins(request, lambda: None):
+                request.settle(self._listener.runtime.status.leader)
+
+        alone_s = 0.0
+        while (timeout is None or alone_s < timeout) and not self._listener.wait_until(is_over, _POLL_S):
+            with suppress(ClusterStoppedError):  # The caller reports why the node has stopped.
+                leader = self._listener.call("attach()", find_leader, detached_too=True)
+                if isinstance(leader, OperationalError) and leader.sqlstate == QUERY_CANCELED:
+                    raise leader
+                alone_s = 0.0 if isinstance(leader, int) else alone_s + _POLL_S
 
     def _begin_incarnation(
         self, before_replacing: Callable[[bool], None], cluster_id: int, *, takes_another: bool

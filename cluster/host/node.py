@@ -475,9 +475,7 @@ class ClusterNode:
         """
         self.refuse_in_callback("wait_ready()")
         listener = self._listener
-        listener.wait_until(
-            lambda: listener.is_detached or (status := self.status()).ready or status.divergence is not None, timeout
-        )
+        listener.wait_until(self._has_stopped_joining, timeout)
         if self._runtime.failure is not None:
             raise self._runtime.failure
         listener.refuse_when_over()
@@ -490,6 +488,9 @@ class ClusterNode:
             reasons = "\n".join(list(self._runtime.admission.reasons.values()))
             waits_for = status.waiting_for if listener.is_listening else "listen() to be called"
             raise NoQuorumError(f"node {self.node_id} is not ready: it waits for {waits_for}", detail=reasons or None)
+
+    def _has_stopped_joining(self) -> bool:
+        return self._listener.is_detached or (status := self.status()).ready or status.divergence is not None
 
     def barrier(self, timeout: float | None = None, wait: Wait | None = None) -> None:
         """Return after all nodes have entered.
@@ -610,21 +611,23 @@ class ClusterNode:
         *,
         takes_another: bool = False,
         cluster_id: int = 0,
+        wait: Wait | None = None,
     ) -> None:
         """Join the cluster again and wait until this node is synchronised; its replicated tables become the cluster's.
 
         Args:
             params: with what to join, by default as before; the node id stays.
-            timeout: seconds to wait.
+            timeout: seconds to wait for a leader. Receiving the rows has no time limit.
             before_replacing: called in the listener's thread just before the state that this node holds gives way to
                 the cluster's, with whether that is another cluster than the one it left. An Error that it raises is
                 raised by this call, and the node is detached as before. By default another cluster is refused.
             takes_another: it does not refuse another one, so this node may found one with others that wait.
             cluster_id: join only this cluster, and give up a membership of any other.
+            wait: cancels this call, but not the joining.
 
         Raises:
             InvalidParameterError: `params` are for another node id.
-            NoQuorumError: not synchronised within `timeout`; the node goes on trying.
+            NoQuorumError: no leader within `timeout`; the node goes on trying.
         """
         if params is not None and params.nodeId != self.node_id:
             raise wrong("nodeId", f"{params.nodeId} is not the id of this node, {self.node_id}")
@@ -632,11 +635,14 @@ class ClusterNode:
         self._attachment.attach(params, timeout, before_replacing, takes_another=takes_another, cluster_id=cluster_id)
         self._trace_if_told()
         try:
-            self.wait_ready(timeout)
-        except Error:
+            self._attachment.wait_joined(self._has_stopped_joining, timeout, wait or Wait())
+            self.wait_ready(0)
+        except Error as error:
             if self.is_detached:  # it was refused with these, so they are not those "as before" of the next call
                 self._runtimes.params = former
                 self._trace_if_told()
+            elif not (error.hint or self._listener.is_over):
+                error.hint = "The node keeps trying to join. SHOW CLUSTER reports its progress."
             raise
 
     def close(self, timeout: float | None = 5.0) -> None:

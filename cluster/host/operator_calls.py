@@ -133,7 +133,8 @@ class OperatorCalls:
                 return request.done or done(runtime.replica)
 
             try:
-                propose(runtime.replica)
+                if time.monotonic() < begun + timeout_s:  # Otherwise the caller may already have its error.
+                    propose(runtime.replica)
             except Error as error:
                 request.settle(error)
             else:

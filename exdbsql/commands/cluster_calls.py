@@ -105,16 +105,16 @@ class NodeCalls:
             raise wrong("on_local_changes", f"{on_local_changes!r} is unknown", '"error" or "discard"')
         if params is not None and not isinstance(params, ClusterParams):
             raise wrong("params", f"expected ClusterParams, got {type(params).__name__}")
-        with self._attaching() as replication:
-            return [str(path) for path in replication.attach(params, discard=on_local_changes == "discard")]
+        with self._attaching() as replication, self._cancellable() as wait:
+            return [str(path) for path in replication.attach(params, discard=on_local_changes == "discard", wait=wait)]
 
     def join(self, cluster_id: int, *, discard: bool) -> list[str]:
         """Move to the cluster with this ID and return the names of the files that hold the former replicated rows."""
         self._session.require_superuser("attach a node")
-        with self._attaching() as replication:
+        with self._attaching() as replication, self._cancellable() as wait:
             from exdbsql.replication.joining import join_cluster  # only a node loads the cluster
 
-            return [str(path) for path in join_cluster(replication, self._database.engine, cluster_id, discard=discard)]
+            return list(map(str, join_cluster(replication, self._database.engine, cluster_id, wait, discard=discard)))
 
     @contextmanager
     def _attaching(self) -> Iterator[Replication]:
@@ -318,7 +318,7 @@ class NodeCalls:
             self._waiting.discard(wait)
 
     def cancel(self) -> None:
-        """From another thread, cancel a barrier, an undecided exchange or the wait in `stop`."""
+        """From another thread, cancel a barrier, an undecided exchange or the wait in `stop` or `attach`."""
         for wait in list(self._waiting):
             self._node.cancel(wait)
 

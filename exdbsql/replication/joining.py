@@ -14,6 +14,7 @@ from typing import Final
 from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.parameters import ClusterParams
 from exdbsql.cluster.threads.fibers import offload
+from exdbsql.cluster.threads.waits import Wait
 from exdbsql.cluster.transport.discover import ask_who_is_there
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.node_local_rows import match_tables
@@ -35,7 +36,7 @@ def packed_definitions(engine: Engine) -> bytes:
     return pack(dictionary_to_wire(replace(engine.dictionary, access=INITIAL_ACCESS)))
 
 
-def join_cluster(replication: Replication, engine: Engine, cluster_id: int, *, discard: bool) -> list[Path]:
+def join_cluster(replication: Replication, engine: Engine, cluster_id: int, wait: Wait, *, discard: bool) -> list[Path]:
     """Join the cluster with this ID, and return the files that hold the former replicated rows.
 
     With `discard`, node-local rows that do not fit the cluster's tables are saved to a file and removed.
@@ -56,7 +57,7 @@ def join_cluster(replication: Replication, engine: Engine, cluster_id: int, *, d
             "Or add DISCARD LOCAL CHANGES, which moves the data that does not fit to a file.",
         )
     replication.detach()
-    return replication.attach(None, discard=True, cluster_id=cluster_id)
+    return replication.attach(None, discard=True, wait=wait, cluster_id=cluster_id)
 
 
 def _refuse_member(node: ClusterNode, cluster_id: int) -> None:

@@ -39,6 +39,7 @@ from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.state_machine import transaction_id as proposal_id
 from exdbsql.cluster.threads.fibers import Fibers, holding, within_statement
+from exdbsql.cluster.threads.waits import Wait
 from exdbsql.common.forking import let_go
 from exdbsql.common.notifications import Sent
 from exdbsql.engine.compat.level_3 import level_4_forms
@@ -332,12 +333,15 @@ class Replication:
         if self._detachment is None:
             self._set_detachment(Detachment(self._engine))
 
-    def attach(self, params: ClusterParams | None, *, discard: bool, cluster_id: int = 0) -> list[pathlib.Path]:
+    def attach(
+        self, params: ClusterParams | None, *, discard: bool, wait: Wait, cluster_id: int = 0
+    ) -> list[pathlib.Path]:
         """Join again, and wait until this node is synchronised.
 
         Args:
             params: with what to join; None: as before.
             discard: local changes to replicated tables are saved and given up; else they are a reason to refuse.
+            wait: cancels the call, but not the joining.
             cluster_id: join only this cluster, and give up a membership of any other.
 
         Returns:
@@ -346,7 +350,7 @@ class Replication:
         Raises:
             ClusterError: not detached; local changes would be lost; another cluster answers.
             ClusterStoppedError: the runtime has stopped.
-            NoQuorumError: not synchronised in time; the node goes on trying.
+            NoQuorumError: no leader in time; the node goes on trying.
             Error: why the node was not let in; it is detached as before. All name the files with what was given up.
         """
         self.node.refuse_when_over()  # before anything is given up
@@ -373,7 +377,7 @@ class Replication:
         if self.storage is not None:
             self.storage.joined()
         try:
-            self._join(params, discarded.before_replacing, cluster_id, takes_another=discard)
+            self._join(params, discarded.before_replacing, cluster_id, wait, takes_another=discard)
         except Error as error:
             discarded.name_in(error)
             raise
@@ -384,12 +388,18 @@ class Replication:
         params: ClusterParams | None,
         before_replacing: Callable[[bool], None],
         cluster_id: int,
+        wait: Wait,
         *,
         takes_another: bool,
     ) -> None:
         try:
             self.node.attach(
-                params, self._start_timeout_s, before_replacing, takes_another=takes_another, cluster_id=cluster_id
+                params,
+                self._start_timeout_s,
+                before_replacing,
+                takes_another=takes_another,
+                cluster_id=cluster_id,
+                wait=wait,
             )
         except NoQuorumError:
             raise

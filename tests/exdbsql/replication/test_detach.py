@@ -2,6 +2,8 @@
 
 import socket
 import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -251,6 +253,32 @@ def test_an_attach_that_fails_says_where_the_local_changes_are(tmp_path: Path) -
             a.attach(on_local_changes="discard")
         (saved,) = (tmp_path / "0").glob("discarded-local-changes-*.sql")
         assert f"the discarded data is saved in {saved}" in str(caught.value.detail)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_disk", [False, True])
+def test_an_attach_waits_for_rows_that_take_longer_than_its_timeout(tmp_path, monkeypatch, is_disk):
+    with nodes(tmp_path, is_disk=is_disk) as made:
+        a, b = made.connect(0), made.connect(1)
+        b.detach()
+        for key in range(20):
+            a.execute("INSERT INTO t VALUES (?, 'new')", (key,))
+        replication = made.databases[1].replication
+        replication._start_timeout_s, apply = 2, replication.log._apply
+        monkeypatch.setattr(replication.log, "_apply", lambda *entry: time.sleep(0.2) or apply(*entry))
+        b.attach()
+        assert rows(b, "SELECT count(*) FROM t") == [(20,)]
+
+
+def test_the_wait_of_an_attach_can_be_cancelled(tmp_path):
+    with nodes(tmp_path) as made, ThreadPoolExecutor() as pool:
+        b = made.connect(1)
+        b.detach()
+        made.crash(0)
+        attach = pool.submit(b.attach)
+        eventually(lambda: b.cancel() or attach.done())
+        assert attach.exception().sqlstate == "57014"
+        assert "keeps trying" in attach.exception().hint
 
 
 def test_the_last_member_may_leave_and_come_back(tmp_path: Path) -> None:

@@ -11,6 +11,7 @@ import pytest
 
 from exdbsql.api import load_dictionary
 from exdbsql.cluster.threads.request_queue import Call
+from exdbsql.cluster.threads.waits import Wait
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
@@ -186,7 +187,7 @@ class Cluster:
         if what == "detach" and not node.is_detached and len(self.log.nodes) == 2:
             replication.detach()
         elif what == "attach" and node.is_detached and self.log.has_quorum:
-            replication.attach(None, discard=False)
+            replication.attach(None, discard=False, wait=Wait())
 
     def rows(self) -> list[Any]:
         """All that the nodes hold."""
