@@ -19,21 +19,29 @@ from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.table import Table
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.syntax.tree import walk
+
+
+class KeyPositions(NamedTuple):
+    """Where a result row has a table's primary key or ``ctid``, and ``tableoid`` if partitions can share that value."""
+
+    key: list[int]
+    leaf: int | None
 
 
 class KeyedQuery(NamedTuple):
     """The query that a cursor runs.
 
     Attributes:
-        keys: by table ID, the positions of its primary key or ``ctid`` in a result row.
+        keys: by table ID, also for the partitions of its tables.
         plan: that of `sql`, if it has additional columns.
     """
 
     sql: str
-    keys: Mapping[int, list[int]]
+    keys: Mapping[int, KeyPositions]
     plan: Any = None
     locks_rows: bool = False
 
@@ -75,6 +83,11 @@ class KeyChanges:
                 return True
         return False
 
+    def has_departed(self, txn: Transaction, table: str, key: Key) -> bool:
+        """Whether the transaction has moved the row to another partition, where a cursor does not follow it."""
+        tables = subtree_of(txn.dictionary, txn.dictionary.tables[table])
+        return any(self._origins.get(one.id, {}).get(key, key) in txn.departures.get(one.id, ()) for one in tables)
+
     def is_replaced(self, txn: Transaction, table: str, key: Key) -> bool:
         """Whether the transaction has deleted the row, and inserted another with its key."""
         tables = subtree_of(txn.dictionary, txn.dictionary.tables[table])
@@ -88,18 +101,29 @@ def keyed_query(sql: str, shape: Shape, names: Names, plan: Callable[[str], Any]
         return KeyedQuery(sql, {})
     items = [(names.relation(item.parts), item) for item in _updatable_items(query)]
     origins = [column.origin if _reads_one_table(query) else None for column in shape.columns or ()]
-    keys, added = dict[int, list[int]](), ""
+    keys, added = dict[int, KeyPositions](), ""
+
+    def position(item: syntax.TableRef, table: Table, column: str) -> int:
+        nonlocal added
+        at = [*table.column_names, "ctid", "tableoid"].index(column)
+        if (origin := (names.dictionary.oid_of.relation(table.name), at + 1)) not in origins:
+            origins.append(origin)
+            column = item.alias.columns[at].name if item.alias and item.alias.columns[at:] else column
+            added += f', {quote_name(alias_of(item))}.{quote_name(column)} AS "cursor key" '
+        return origins.index(origin)
+
     for name, item in items:
         table = names.dictionary.tables.get(name)
         if table is None or sum(name == other for other, _ in items) > 1:
             continue
         renamed = [column.name for column in item.alias.columns] if item.alias else []
-        columns = [*renamed, *table.column_names[len(renamed) :], "ctid"]
-        for at in table.key_positions or [len(table.columns)] * (columns.count("ctid") == 1):
-            if (origin := (names.dictionary.oid_of.relation(name), at + 1)) not in origins:
-                origins.append(origin)
-                added += f', {quote_name(alias_of(item))}.{quote_name(columns[at])} AS "cursor key" '
-            keys.setdefault(table.id, []).append(origins.index(origin))
+        needs_leaf = table.partition_key is not None and not table.key_positions
+        if table.key_positions or {*renamed, *table.column_names}.isdisjoint(["ctid"] + ["tableoid"] * needs_leaf):
+            leaf = position(item, table, "tableoid") if needs_leaf else None
+            for one in subtree_of(names.dictionary, table):
+                columns = [one.column_names[at] for at in one.key_positions] or ["ctid"]
+                if one is table or one.id not in keys:
+                    keys[one.id] = KeyPositions([position(item, table, column) for column in columns], leaf)
     end = query.targets[-1].end
     text = sql[:end] + added + sql[end:]
     planned = plan(text) if added else None  # Only binding shows whether the query has an aggregate.

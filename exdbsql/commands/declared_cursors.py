@@ -14,7 +14,7 @@ from functools import partial
 from typing import Any
 
 from exdbsql.commands.context import CommandSession
-from exdbsql.commands.cursor_keys import KeyedQuery, keyed_query
+from exdbsql.commands.cursor_keys import KeyedQuery, KeyPositions, keyed_query
 from exdbsql.commands.open_cursor import OpenCursor
 from exdbsql.commands.result_rows import FilePages, ResultRows
 from exdbsql.commands.syntax.cursor_syntax import (
@@ -31,6 +31,8 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.statements import first_keywords
+from exdbsql.schema.model.partition_tree import leaves_of
+from exdbsql.schema.model.table import Table
 from exdbsql.schema.values.object_names import with_names
 
 
@@ -120,7 +122,8 @@ def _known(cursors: dict[str, OpenCursor], name: str) -> OpenCursor:
 
 def _has_left(cursor: OpenCursor, txn: Transaction, table: str, key: Any) -> bool:
     """Whether the cursor's row has got another key."""
-    if cursor.key_changed_at == cursor.position and not txn.get(txn.table(table), key):
+    stores = (txn.table(one.name) for one in leaves_of(txn.dictionary, txn.dictionary.tables[table]))
+    if cursor.key_changed_at == cursor.position and not any(txn.get(store, key) for store in stores):
         return True  # Origins do not tell apart the rows that the transaction has inserted.
     return cursor.key_changes is not None and cursor.key_changes.has_changed(txn, table, key)
 
@@ -141,17 +144,39 @@ def current_key(
     if problem:
         raise OperationalError(f'cursor "{name}" {problem}', sqlstate="24000")
     row = cursor.rows.kept[cursor.rows.offset(cursor.position - 1)]
-    key = [row[at] for at in cursor.keys[definition.id]]
-    for at, kind in enumerate(definition.columns[position].type for position in definition.key_positions):
-        key[at] = kind.coerce(key[at]) if has_output_form(kind) else key[at]
-    stored = tuple(key) if key[1:] else key[0]
-    if _has_left(cursor, txn, table, stored):
-        raise NotSupportedError("WHERE CURRENT OF is not supported after a change of the row's primary key")
-    if cursor.key_changes is not None and cursor.key_changes.is_replaced(txn, table, stored):
+    positions, holder = cursor.keys[definition.id], definition
+    key = stored = _key_in(row, positions, definition)
+    if positions.leaf is not None:
+        key += (oid := row[positions.leaf],)
+        found = [
+            one for one in leaves_of(txn.dictionary, definition) if txn.dictionary.oid_of.relation(one.name) == oid
+        ]
+        if not found:
+            return (None,) * len(key)
+        holder = found[0]
+        stored = _key_in(row, cursor.keys[holder.id], holder)
+    if _is_gone(cursor, txn, holder, stored if stored[1:] else stored[0]):
         return (None,) * len(key)
     if changes_key:
         cursor.key_changed_at = cursor.position
+    return key
+
+
+def _key_in(row: Any, positions: KeyPositions, table: Table) -> tuple[Any, ...]:
+    key = [row[at] for at in positions.key]
+    for at, kind in enumerate(table.columns[position].type for position in table.key_positions):
+        key[at] = kind.coerce(key[at]) if has_output_form(kind) else key[at]
     return tuple(key)
+
+
+def _is_gone(cursor: OpenCursor, txn: Transaction, table: Table, key: Any) -> bool:
+    """Whether a row with this key would be another row than the cursor's."""
+    changes = cursor.key_changes
+    if table.key_positions and _has_left(cursor, txn, table.name, key):
+        if changes is not None and changes.has_departed(txn, table.name, key):
+            return True
+        raise NotSupportedError("WHERE CURRENT OF is not supported after a change of the row's primary key")
+    return changes is not None and changes.is_replaced(txn, table.name, key)
 
 
 def _fetch(session: CommandSession, cursor: OpenCursor, statement: Fetch) -> Answer:

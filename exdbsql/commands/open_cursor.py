@@ -7,7 +7,7 @@ from dataclasses import field
 from operator import itemgetter
 from time import time
 
-from exdbsql.commands.cursor_keys import KeyChanges
+from exdbsql.commands.cursor_keys import KeyChanges, KeyPositions
 from exdbsql.commands.result_rows import ResultRows
 from exdbsql.common.result import Answer, Parameters, Row, Shape
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -41,7 +41,7 @@ class OpenCursor:
     position: int = 0
     opened_at: float = field(default_factory=time)
     parameter_bytes: int = 0
-    keys: Mapping[int, list[int]] | None = None
+    keys: Mapping[int, KeyPositions] | None = None
     key_changes: KeyChanges | None = None
     key_changed_at: int = 0
 

@@ -4,6 +4,7 @@ from collections.abc import Collection
 from typing import Any
 
 from exdbsql.engine.query.binder.system import system_columns
+from exdbsql.engine.query.binder.system.partition_columns import leaf_oid
 from exdbsql.engine.query.ir.expressions import Call, Compare, Const, Expr
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source
@@ -11,6 +12,7 @@ from exdbsql.engine.txn.routine_host import RoutineHost
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 
@@ -23,12 +25,13 @@ def current_of(
     assert table is not None
     scope.add(target)
     if table.primary_key is None:
-        if table.partition_key is not None:  # Rows of different partitions can have the same ctid.
-            raise context.unsupported(node, "WHERE CURRENT OF on a partitioned table without a primary key")
         key: tuple[Expr, ...] = (system_columns.resolve(scope, syntax.ColumnRef(node.start, ("ctid",), node.start)),)
+        if table.partition_key is not None:  # Rows of different partitions can have the same ctid.
+            key += (leaf_oid(context, target, syntax.ColumnRef(node.start, ("tableoid",), node.start)),)
     else:
         key = tuple(map(target.implicit_column, table.key_positions))
-    changes_key = any(table.columns[at].name in assigned or table.columns[at].generated for at in table.key_positions)
+    columns = (one.columns[at] for one in subtree_of(context.dictionary, table) for at in one.key_positions)
+    changes_key = any(column.name in assigned or column.generated for column in columns)
     args, names = (_cursor_name(context, node), Const(TEXT, False, table.name)), (("current_key", _current_key),)
     template = f"current_key(txn, txn.given_values.host, {{0}}, {{1}}, {changes_key})"
     values = (
