@@ -42,10 +42,11 @@ _SCRIPT: Final = re.compile(
 # The first match decides. Headers come first, because the other signs can also occur in data.
 _DIALECTS: Final = (
     ("sqlite", r"\A(?:/\*.*\*/\s*)?(?:PRAGMA |BEGIN TRANSACTION;)"),
-    ("postgresql", r"\A--\s+-- PostgreSQL database"),
+    ("postgresql", r"\A--\s+-- (?:PostgreSQL database|Selected TOC Entries)"),
     ("mysql", r"^-- (?:MySQL|MariaDB|phpMyAdmin)|^/\*M?!\d|\) ?ENGINE ?=|\bAUTO_INCREMENT\b"),
     ("postgresql", r"^SET (?:client_encoding|standard_conforming_strings)|^COPY .* FROM stdin|^\\c"),
     ("sqlite", r"\bAUTOINCREMENT\b|^CREATE TABLE \["),
+    ("mysql", r"(?i)^USE [\w`]|^CREATE DATABASE .*`|\bAUTO_INCREMENT\b"),
 )
 
 

@@ -109,7 +109,7 @@ def _run(target: Target, steps: Sequence[Step], rows_before: dict[Name, int]) ->
             if isinstance(step, Definition):
                 target.define(step)
             elif isinstance(step, Table):
-                rows[step.name] += target.copy(step)
+                rows[step.name] += target.copy(step) if step.name in rows_before else target.copy_into_new(step)
             else:
                 count = sum(map(target.require, step.read()))
                 if step.name is not None:

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from functools import cached_property
 from itertools import compress
 from typing import Any, Final
@@ -13,7 +14,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ClusterError, DataError, Error
 from exdbsql.shell.importing.copy_text import select_fields
 from exdbsql.shell.importing.steps import Definition, Name, Omission, Table
-from exdbsql.shell.importing.translation.names import literal, qualified, quote_all
+from exdbsql.shell.importing.translation.names import literal, qualified, quote, quote_all
 from exdbsql.shell.render.progress import progress_bar
 
 RELATIONS_SQL: Final = "pg_class c JOIN pg_namespace n ON n.oid = relnamespace"
@@ -112,6 +113,23 @@ class Target:
         elif definition.sql.startswith("CREATE "):
             reason = f"not created: {reason}"
         self.omissions.append(Omission(definition.subject, reason))
+
+    def copy_into_new(self, table: Table) -> int:
+        """Like `copy`. A column stays generated only if its translated expression gives the source's values."""
+        name, generated = qualified(table.name), self._generated_columns(table.name)
+        extra = {column: f"{at} in the source" for at, column in enumerate(table.columns) if column in generated}
+        for column, given in extra.items():
+            self.query(f"ALTER TABLE {name} ADD {quote(given)} {self.column_types(table.name)[column]}")
+        count = self.copy(replace(table, columns=[extra.get(column, column) for column in table.columns]))
+        for column, given in (map(quote, pair) for pair in extra.items()):
+            differs = f"{column} IS DISTINCT FROM {given}"
+            if self.query(f"SELECT 1 FROM {name} WHERE {differs} LIMIT 1"):
+                self.query(f"ALTER TABLE {name} ALTER {column} DROP EXPRESSION")
+                self.query(f"UPDATE {name} SET {column} = {given} WHERE {differs}")
+                reason = "it keeps its values but is not generated: the expression gives other values here"
+                self.omissions.append(Omission(f"table {name}, column {column}", reason))
+            self.query(f"ALTER TABLE {name} DROP {given}")
+        return count
 
     def copy(self, table: Table) -> int:
         """Loads a table, and returns the number of rows in the source."""

@@ -12,7 +12,7 @@ from exdbsql.shell.importing.mysql.script import DumpError
 
 TOKEN: Final = re.compile(
     r"""(?>[bBxX]?'(?>[^'\\]|\\.)*+')++|(?>"(?>[^"\\]|\\.)*+")++|(?>`[^`]*+`)++"""
-    r"|[-+]?\d+(?:\.\d*)?(?:[eE][-+]?\d+)?(?!\w)|[\w$@]+|\S",
+    r"|[-+]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][-+]?\d+)?(?!\w)|[\w$@]+|\S",
     re.DOTALL,
 )
 

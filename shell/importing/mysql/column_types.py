@@ -6,6 +6,7 @@ from typing import Final
 
 from exdbsql.shell.importing.mysql.constants import ZERO_DATE, content
 from exdbsql.shell.importing.mysql.definitions import SourceColumn
+from exdbsql.shell.importing.mysql.times import elapsed
 
 DATES: Final = frozenset({"date", "datetime", "timestamp"})
 TEXTS: Final = frozenset({"char", "varchar", "tinytext", "text", "mediumtext", "longtext"})
@@ -33,7 +34,7 @@ _TYPES: Final = {
 _UNSIGNED: Final = {"smallint": "integer", "int": "bigint", "integer": "bigint"}
 _WIDER: Final = {"bigint": "numeric(20)", "time": "interval", **dict.fromkeys(TEXTS, "bytea")}
 _TRUTH_VALUES: Final = frozenset({b"0", b"1", b"'0'", b"'1'", b"NULL"})
-_BEYOND_A_DAY: Final = re.compile(rb"'(?:-|\d{3}:|2[4-9]:|[3-9]\d:)")
+_BEYOND_A_DAY: Final = re.compile(r"-|\d{3}:|2[4-9]:|[3-9]\d:")
 _MAX_BIGINT: Final = 2**63 - 1
 
 
@@ -46,7 +47,7 @@ def count_misfits(column: SourceColumn, constants: Sequence[bytes]) -> int:
     if column.type in TEXTS and b"\\0" in b"".join(constants):
         return sum(b"\0" in content(each) for each in constants)
     if column.type == "time":
-        return len(_BEYOND_A_DAY.findall(b",".join(constants)))
+        return sum(bool(_BEYOND_A_DAY.match(elapsed(content(each).decode("latin-1")) or "")) for each in constants)
     if column.type == "bigint" and column.unsigned:
         return sum(int(each) > _MAX_BIGINT for each in re.findall(rb"\d{19,20}", b",".join(constants)))
     return sum(each == b"''" for each in constants) if column.type == "enum" else 0
@@ -83,7 +84,7 @@ def type_difference(column: SourceColumn, chosen: str) -> str | None:
     if column.type == "year":
         return "year became smallint, so 99 no longer means 1999"
     if is_rounded_float(column) and chosen == "double precision":
-        return "new values are not rounded to the declared decimal places"
+        return "values are not rounded to the declared decimal places"
     if column.holds_json:
         return "JSON text became jsonb, which does not keep spacing, key order or duplicate keys"
     return "enum became text with a check, and sorts alphabetically" if column.type == "enum" else None

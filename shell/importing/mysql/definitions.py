@@ -13,6 +13,22 @@ _STORAGE_OPTIONS: Final = (
     *("ENGINE", "ROW_FORMAT", "KEY_BLOCK_SIZE", "PAGE_CHECKSUM", "TRANSACTIONAL", "PACK_KEYS", "CHECKSUM"),
     *("STATS_PERSISTENT", "STATS_AUTO_RECALC", "DELAY_KEY_WRITE", "MAX_ROWS", "MIN_ROWS", "AVG_ROW_LENGTH"),
 )
+_SYNONYMS: Final = {
+    **dict.fromkeys(["NVARCHAR", "CHARACTER VARYING", "CHAR VARYING", "NCHAR VARYING"], "varchar"),
+    "NCHAR": "char",
+    "CHARACTER": "char",
+    "DEC": "decimal",
+    "FIXED": "decimal",
+    "NUMERIC": "decimal",
+    "INT1": "tinyint",
+    "INT2": "smallint",
+    "INT3": "mediumint",
+    "INT4": "int",
+    "INT8": "bigint",
+    "FLOAT4": "float",
+    "FLOAT8": "double",
+    "DOUBLE PRECISION": "double",
+}
 
 
 @dataclass
@@ -106,7 +122,12 @@ class SourceTable:
         elif clauses.accept("PERIOD FOR"):
             self.unknown.append(f"PERIOD FOR {clauses.rest()}")
         else:
-            column = SourceColumn(clauses.value(), clauses.take().lower(), clauses.values())
+            name = clauses.value()
+            if clauses.accept("SERIAL"):
+                clauses = Clauses(f"bigint UNSIGNED NOT NULL AUTO_INCREMENT UNIQUE {clauses.rest()}")
+            clauses.accept("NATIONAL")
+            kind = _SYNONYMS.get(clauses.accept(*_SYNONYMS)) or clauses.take().lower()
+            column = SourceColumn(name, kind, clauses.values() or ["10"] * (kind == "decimal"))
             self.columns[column.name.lower()] = column
             while clauses:
                 if not (_read_attribute(column, clauses) or self._read_constraint(column, clauses)):
@@ -143,7 +164,7 @@ def _read_attribute(column: SourceColumn, clauses: Clauses) -> bool:
     elif clauses.accept("COMMENT"):
         column.comment = clauses.value()
     else:
-        return bool(clauses.accept("NULL", "SIGNED", "PRECISION", "STORED", "VIRTUAL", "PERSISTENT"))
+        return bool(clauses.accept("NULL", "SIGNED", "STORED", "VIRTUAL", "PERSISTENT"))
     return True
 
 

@@ -4,6 +4,7 @@ The target has none of MySQL's collations. Comparisons and sort keys imitate a c
 Grouping does not, because MySQL does not define which spelling stands for a group.
 """
 
+import re
 from collections.abc import Iterator
 from typing import Final
 
@@ -24,6 +25,7 @@ def find_differences(node: Node, *, only_utf8: bool) -> Iterator[str]:
     if ignores_case(_compared(node)):
         yield "accents and trailing spaces now count where it compares or sorts text"
     keeps_digits = node.meta.get("stored as", "").startswith(("double", "real", *TEXT_TYPES))
+    keeps_digits |= bool(re.fullmatch(r"numeric\(\d+,(9|\d\d)\)", node.meta.get("stored as", "")))  # MySQL computes 9.
     if (keeps_digits or node.key in {"add", "sub", "mul", "div", "sum", "avg"}) and has_quotient(node):
         yield "it calculates with unrounded quotients, so the last digits can differ"
     if node.key == "anonymous" and node.name.lower() in {"length", "octet_length", "md5"} and not only_utf8:

@@ -193,15 +193,18 @@ class Dump:
             raise DumpError("an INSERT may have only rows of constants")
         if self._variables.has_mode("NO_BACKSLASH_ESCAPES"):
             raise DumpError("the SQL mode NO_BACKSLASH_ESCAPES is not supported")
+        if len({*map(str.lower, names)}) < len(names):
+            raise DumpError("an INSERT names a column twice")
         for column in names:
             if table.columns and column.lower() not in table.columns:
                 raise DumpError(f'table "{table.name}" has no column "{column}"')
         if name not in self.rows:
             self.rows[name] = Rows(self.file_name, self._spool, table, names, len(names) or self._script.row_width())
-        elif self.rows[name].names != names:
+        elif self.rows[name].names != names and not table.columns:
             raise DumpError(f'the INSERT statements of table "{table.name}" name different columns')
         self.lacks_zone |= not self._variables.zone
-        reading = Reading(self._encoding or self._variables.encoding, self._variables.zone or "+00:00")
+        encoding, zone = self._encoding or self._variables.encoding, self._variables.zone or "+00:00"
+        reading = Reading(encoding, zone, tuple(names), self._variables.has_mode("NO_AUTO_VALUE_ON_ZERO"))
         self._insert = statement, self.rows[name], reading
 
     def _end_insert(self) -> None:

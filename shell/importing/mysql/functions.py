@@ -160,7 +160,8 @@ def _divide(node: Node) -> Node:
         return build("CAST(trunc(CAST(a AS numeric) / NULLIF(b, 0)) AS bigint)", "bigint", left, right)
     if is_float(left) or is_float(right):
         return build("a / NULLIF(b, 0)", _DOUBLE, left, right)
-    return _quotient(build("CAST(a AS numeric) / NULLIF(b, 0)", decimal(scale(left) + _DIVISION_PLACES), left, right))
+    template = "CAST(a AS numeric(95, 30)) / NULLIF(b, 0)"  # Without a scale, a quotient may have only 16 digits.
+    return _quotient(build(template, decimal(scale(left) + _DIVISION_PLACES), left, right))
 
 
 def _quotient(node: Node) -> Node:

@@ -6,20 +6,24 @@ created. The file saves parsing it twice.
 
 import marshal
 import os
+import re
 from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime
 from itertools import product
 from typing import IO, Final, NamedTuple
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.shell.importing.copy_text import CHUNK_BYTES, NULL, escape
-from exdbsql.shell.importing.mysql.column_types import count_misfits
-from exdbsql.shell.importing.mysql.constants import ConstantError, converter
-from exdbsql.shell.importing.mysql.definitions import SourceTable
+from exdbsql.shell.importing.mysql.column_types import DATES, count_misfits
+from exdbsql.shell.importing.mysql.constants import CONSTANT, ConstantError, content, converter
+from exdbsql.shell.importing.mysql.definitions import SourceColumn, SourceTable
 from exdbsql.shell.importing.mysql.script import Script
 from exdbsql.shell.importing.steps import Chunk
 
 _NULLS: Final = frozenset(map(bytes, product(b"Nn", b"Uu", b"Ll", b"Ll")))
+_NOW: Final = re.compile(rb"(?i)(?:now|current_timestamp)(?:\(\d?\))?")
+_DEFAULT: Final = b"DEFAULT"
 
 
 class Reading(NamedTuple):
@@ -27,14 +31,19 @@ class Reading(NamedTuple):
 
     encoding: str
     zone: str
+    names: tuple[str, ...] = ()  # the columns of the INSERT
+    keeps_zero: bool = False  # in an AUTO_INCREMENT column
 
 
 class Rows:
-    """The rows of one table. `names` is empty if the dump does not name the columns."""
+    """The rows of one table. `names` has the columns of all its INSERTs, if the dump names them."""
 
     def __init__(self, file_name: str, spool: IO[bytes], table: SourceTable, names: list[str], width: int) -> None:
         self.names, self.width = names, width
         self.count = 0
+        self.omitted: set[str] = set()  # the columns for which some row has no value
+        self.differences: set[tuple[str, str]] = set()  # a column and what differs for it
+        self._now = f"{datetime.now(UTC):%F %T}"
         self.largest: dict[str, int] = {}  # of each column that has AUTO_INCREMENT, or may get it with its key
         self._file_name, self._spool, self._table = file_name, spool, table
         self._batches: list[tuple[int, int, Reading]] = []
@@ -48,20 +57,29 @@ class Rows:
         if reading != self._reading:
             self.flush()
             self._reading = reading
-        for row in script.rows(self.width):
+            self.include(reading.names)
+        for row in script.rows(len(reading.names) or self.width):
             self._pending.append(row)
             self._lines.append(script.line)
             self._pending_bytes += len(b",".join(row))
             if self._pending_bytes >= CHUNK_BYTES:
                 self.flush()
 
+    def include(self, names: Sequence[str]) -> None:
+        """Adds columns to `names`. The rows that lack them get the defaults."""
+        known = set(map(str.lower, self.names))
+        self.names = self.names + [name for name in names if name.lower() not in known]
+
     def flush(self) -> None:
         """Examines the pending rows, and moves them to the file."""
         if not self._pending:
             return
-        columns = list(zip(*self._pending, strict=True))
-        for name, constants in zip(self.names, columns, strict=False):
-            self._examine(name.lower(), constants)
+        keys = map(str.lower, self._reading.names) if self._reading.names else map(str, range(1, self.width + 1))
+        columns: dict[str, Sequence[bytes]] = dict(zip(keys, zip(*self._pending, strict=True), strict=True))
+        for key, column in self._table.columns.items():
+            if column.auto_increment:
+                columns[key] = self._numbered(column, columns.get(key) or [_DEFAULT] * len(self._lines))
+            self._examine(column, columns.get(key, [_DEFAULT]))
         start = self._spool.seek(0, os.SEEK_END)
         self._batches.append((start, self._spool.write(marshal.dumps((self._lines, columns), 2)), self._reading))
         self.count += len(self._lines)
@@ -73,7 +91,7 @@ class Rows:
             if len(types) != len(positions):
                 raise self._error(lines[0], f": the row has {len(positions)} values for {len(types)} columns")
             fields = [
-                self._fields(position, columns[position], lines, type_name, reading)
+                self._fields(position, columns, lines, type_name, reading)
                 for position, type_name in zip(positions, types, strict=True)
             ]
             yield Chunk(("\n".join(map("\t".join, zip(*fields, strict=True))) + "\n").encode(), len(lines))
@@ -86,29 +104,59 @@ class Rows:
             row -= len(lines)
         return self._file_name
 
-    def _examine(self, name: str, constants: Sequence[bytes]) -> None:
-        if column := self._table.columns.get(name):
+    def _examine(self, column: SourceColumn, constants: Sequence[bytes]) -> None:
+        name, words = column.name.lower(), set(map(bytes.upper, constants))
+        if _DEFAULT in words:
+            self.omitted.add(name)
+            constants = [each for each in constants if each.upper() != _DEFAULT]
+            words.add(_default(column))
+        if column.type in DATES and any(map(_NOW.fullmatch, words)):
+            self.differences.add((column.name, "rows that ask for the current time get that of the import, in UTC"))
+        if constants:
             self._table.misfits[name] += count_misfits(column, constants)
             if column.auto_increment or ("int" in column.type and not self._table.keys):
                 numbers = filter(bytes.isdigit, b",".join(constants).replace(b"'", b"").split(b","))
                 self.largest[name] = max([self.largest.get(name, 0), *map(int, numbers)])
 
-    def _load(self) -> Iterator[tuple[list[int], list[tuple[bytes, ...]], Reading]]:
+    def _numbered(self, column: SourceColumn, constants: Sequence[bytes]) -> list[bytes]:
+        """Generates keys. A --compact dump lacks the SQL mode that keeps a 0, but it has the table's next value."""
+        keys, last = list(constants), max(self.largest.get(column.name.lower(), 0), self._table.next_value - 1)
+        for at, key in enumerate(keys):
+            is_missing, digits = key.upper() in {b"NULL", _DEFAULT}, key if key.isdigit() else content(key)
+            if digits == b"0" and not self._reading.keeps_zero:
+                is_missing = self._table.next_value == 1
+                outcome = "gets the next value" if is_missing else "is kept"
+                self.differences.add((column.name, f"the key 0 {outcome}; the dump lacks NO_AUTO_VALUE_ON_ZERO"))
+            if is_missing:
+                keys[at] = b"%d" % (last := last + 1)
+            elif digits.isdigit():
+                last = max(last, int(digits))
+        if keys != list(constants) and not set(keys).isdisjoint(constants):
+            self.differences.add((column.name, "only some rows have keys; MySQL may leave gaps before the others"))
+        return keys
+
+    def _load(self) -> Iterator[tuple[list[int], dict[str, Sequence[bytes]], Reading]]:
         for start, size, reading in self._batches:
             self._spool.seek(start)
             lines, columns = marshal.loads(self._spool.read(size))
             yield lines, columns, reading
 
     def _fields(
-        self, position: int, constants: Sequence[bytes], lines: list[int], type_name: str, reading: Reading
+        self, position: int, columns: dict[str, Sequence[bytes]], lines: list[int], type_name: str, reading: Reading
     ) -> list[str]:
         name = self.names[position] if self.names else str(position + 1)
         column = self._table.columns.get(name.lower())
-        convert = converter(column.type if column else None, type_name, *reading)
+        declared = (column.type, column.arguments) if column else (None, [])
+        convert = converter(*declared, type_name, reading.encoding, reading.zone)
         fields: list[str] = []
         try:
-            for constant in constants:
-                text = None if constant in _NULLS else convert(constant)
+            for constant in columns.get(name.lower()) or [_DEFAULT] * len(lines):
+                if constant in _NULLS:
+                    text = None
+                elif constant[0] in b"cCdDnN" and not constant.endswith(b"'"):
+                    text = self._implied(column, constant, type_name, reading.zone)
+                else:
+                    text = convert(constant)
                 fields.append(NULL if text is None else escape(text))
         except UnicodeDecodeError as error:
             problem = f', column "{name}": the text is not valid {reading.encoding}; set --encoding'
@@ -117,5 +165,21 @@ class Rows:
             raise self._error(lines[len(fields)], f', column "{name}": {error}') from error
         return fields
 
+    def _implied(self, column: SourceColumn | None, word: bytes, type_name: str, zone: str) -> str | None:
+        """Returns the value of DEFAULT or NOW()."""
+        if column:
+            word = _default(column) if word.upper() == _DEFAULT else word
+            if not word:
+                return column.arguments[0] if column.type == "enum" and column.not_null and column.arguments else None
+            if column.type in DATES and _NOW.fullmatch(word):
+                return self._now
+            if CONSTANT.fullmatch(word.decode("latin-1")):
+                return converter(column.type, column.arguments, type_name, "utf-8", zone)(word)
+        raise ConstantError(f"an INSERT may have only rows of constants, but this value is {word.decode('latin-1')}")
+
     def _error(self, line: int, problem: str) -> DataError:
         return DataError(f"{self._file_name}, line {line}{problem}", sqlstate=sqlstate.BAD_COPY_FILE_FORMAT)
+
+
+def _default(column: SourceColumn) -> bytes:
+    return column.default.encode(errors="surrogateescape")

@@ -17,11 +17,17 @@ _STRING: Final = rb"""(?:'[^'\\]*+(?>(?:\\.|'')[^'\\]*+)*+'|"[^"\\]*+(?>(?:\\.|"
 _NAME: Final = rb"(?>`[^`]*+`)++"
 _COMMENT: Final = rb"(?:--(?!\S)|\#)[^\r\n]*+|/\*(?:M?!999999|(?!M?!)).*?\*/"
 _NUMBER: Final = rb"[-+]?+(?:\d++\.?+\d*+|\.\d++)(?>[eE][-+]?\d++)?+"
-_VALUE: Final = rb"\s*+(?>_binary\s*+)?+(%b|%b|(?i:NULL|TRUE|FALSE|0x[0-9a-f]*+|x'[0-9a-f]*+'|b'[01]*+'))\s*+" % (
+_WORDS: Final = rb"NULL|TRUE|FALSE|DEFAULT|(?:NOW|CURRENT_TIMESTAMP)\(\)|CURRENT_TIMESTAMP"
+_VALUE: Final = rb"\s*+(?>_binary\s*+)?+((?>[nN](?=')|_\w++\s*+)?+(?:%b|%b|(?i:%b|%b)))\s*+" % (
     _STRING,
     _NUMBER,
+    _WORDS,
+    rb"0x[0-9a-f]*+|x'[0-9a-f]*+'|b'[01]*+'|0b[01]++",
 )
-_ANY_ROW: Final = re.compile(rb"""\s*+\((?>%b|[^'")]++)*+\)\s*+\S""" % _STRING, re.DOTALL)
+_ANY_ROW: Final = re.compile(
+    rb"""\((?>%b|%b|\(\)|[^'")])*+\)(?>\s|%b)*+(?:,|(?=\S))""" % (_STRING, _COMMENT, _COMMENT), re.DOTALL
+)
+_STRING_OR_COMMENT: Final = re.compile(rb"(%b)|%b|/\*M?!(?:\d{5,6})?|\*/" % (_STRING, _COMMENT), re.DOTALL)
 _BLANK: Final = re.compile(rb"(?>\s++|%b|%b)*+" % (_COMMENT, codecs.BOM_UTF8), re.DOTALL)
 _DELIMITER: Final = re.compile(rb"(?i)delimiter[ \t]+(\S+)")
 _INSERT: Final = re.compile(rb"""(?i)(?:INSERT|REPLACE)\b(?:%b|[\w\s.,()])*?\bVALUES?(?=\s*\()""" % _NAME)
@@ -62,18 +68,19 @@ class Script:
         match_row = _row_pattern(width, self._delimiter[:1]).match
         self._skip_blanks()
         while True:
-            match = match_row(self._buffer, self._position)
-            if match is None:
-                found = self.row_width()
-                match = match_row(self._buffer, self._position)
+            match = written = match_row(self._buffer, self._position)
+            if match is None or written is None:
+                written, row = self._next_row()
+                match = match_row(row)
                 if match is None:
+                    found = self.row_width()
                     raise DumpError(
                         "an INSERT may have only rows of constants"
                         if found == width
                         else f"expected a row of {width} constants, but found {found}"
                     )
             self.line = self._next_line
-            self._advance(match.end())
+            self._advance(written.end())
             values = match.groups()
             yield values[:-1]
             if values[-1] is None:
@@ -81,10 +88,15 @@ class Script:
 
     def row_width(self) -> int:
         """Returns the number of values in the next row, which it reads into the buffer."""
+        return re.sub(_STRING, b"", self._next_row()[1], flags=re.DOTALL).rpartition(b")")[0].count(b",") + 1
+
+    def _next_row(self) -> tuple[re.Match[bytes], bytes]:
+        """Finds the next row. Its text includes one more byte, and of the comments only the versioned ones' contents."""
         self._skip_blanks()
         if self._buffer[self._position : self._position + 1] not in b"(":
             raise DumpError("expected a row in parentheses")
-        return re.sub(_STRING, b"", self._peek(_ANY_ROW)[0][:-1], flags=re.DOTALL).count(b",") + 1
+        match = self._peek(_ANY_ROW)
+        return match, _STRING_OR_COMMENT.sub(rb"\1 ", self._buffer[match.start() : match.end() + 1])
 
     def _statement(self) -> bytes:
         pattern, parts, conditional = _piece_pattern(self._delimiter), list[bytes](), False

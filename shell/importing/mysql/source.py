@@ -16,6 +16,7 @@ from sqlglot import exp
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.shell.importing.mysql.constants import CONSTANT
 from exdbsql.shell.importing.mysql.definitions import CASE_SENSITIVE
 from exdbsql.shell.importing.mysql.dump import Dump, SourceName, SourceView
 from exdbsql.shell.importing.mysql.keys import primary_key, translate_key
@@ -50,7 +51,7 @@ def open_source(path: Path, options: Options) -> Iterator[Plan]:
             plan = _Planner(dump, options).plan()
         except (DumpError, UntranslatableError) as error:
             raise DataError(f"{path}: {error}", sqlstate=sqlstate.BAD_COPY_FILE_FORMAT) from error
-        yield noting_losses(plan, options)
+        yield noting_losses(plan, options, always=True)  # A script's constants need not fit their columns.
 
 
 def _reader(file: BufferedReader) -> Callable[[int], bytes]:
@@ -146,23 +147,27 @@ class _Planner:
             columns = list(map(self._namespace().add, rows.names))
             return Table(table.name, "", columns, partial(rows.read, range(rows.width)), rows.locate, rows.count)
         create = table.create(primary_key(table))
-        keys = [each.lower() for each in rows.names] if rows else list(table.columns)
         for key in table.identities:
             largest = rows.largest.get(key, rows.count) if rows else 0
             self._next_values[table.name, table.columns[key].name] = max(table.source.next_value, largest + 1)
-        computed = () if self._options.append else table.generated  # An existing table may not compute them.
-        positions = [position for position, key in enumerate(keys) if key not in computed]
-        columns = [table.columns[keys[position]].name for position in positions]
         if rows is None:
+            columns = [column.name for key, column in table.columns.items() if key not in table.generated]
             return Table(table.name, create, columns, lambda _: iter(()), lambda _: self._dump.file_name, 0)
+        table.differences += sorted(rows.differences)
         for key, column in table.source.columns.items():
-            if key not in keys and column.default.endswith((")", "TIMESTAMP")):
-                raise DumpError(f'the rows of "{name[1]}" lack column "{column.name}", whose default is not a constant')
-            if key not in keys and column.generated and self._options.append:
+            is_computed = column.default and not CONSTANT.fullmatch(column.default)
+            is_numbered = column.auto_increment and key in rows.largest
+            if is_computed or ((is_numbered or column.default) and not self._options.append):
+                rows.include([column.name])
+            if key in rows.omitted and column.generated and self._options.append:
                 table.differences.append(
                     (column.name, "the dump lacks the generated values; the target must compute them")
                 )
-        return Table(table.name, create, columns, partial(rows.read, positions), rows.locate, rows.count)
+        keys = {
+            at: key for at, key in enumerate(map(str.lower, rows.names)) if key not in table.generated & rows.omitted
+        }
+        columns = [table.columns[key].name for key in keys.values()]
+        return Table(table.name, create, columns, partial(rows.read, list(keys)), rows.locate, rows.count)
 
     def _after(self) -> Iterator[Definition | Omission]:
         """Foreign keys come last, because they need the unique indexes of other tables."""

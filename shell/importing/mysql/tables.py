@@ -17,7 +17,7 @@ from exdbsql.shell.importing.mysql.column_types import (
     target_type,
     type_difference,
 )
-from exdbsql.shell.importing.mysql.constants import NUMBER_TYPES, TEXT_TYPES, ConstantError, converter
+from exdbsql.shell.importing.mysql.constants import CONSTANT, NUMBER_TYPES, TEXT_TYPES, ConstantError, converter
 from exdbsql.shell.importing.mysql.definitions import CASE_SENSITIVE, SourceColumn, SourceTable
 from exdbsql.shell.importing.mysql.operands import ENUM_TEXT, EXACT_ENUM_TEXT, EXACT_TEXT
 from exdbsql.shell.importing.mysql.rewrites import MySQLTranslator
@@ -25,7 +25,6 @@ from exdbsql.shell.importing.steps import Definition, Name
 from exdbsql.shell.importing.translation.expressions import Column, Relation, UntranslatableError
 from exdbsql.shell.importing.translation.names import SYSTEM_COLUMNS, Namespace, literal, qualified, quote
 
-_CONSTANT: Final = re.compile(r"""(?is)['"].*|b'[01]*'|x'[\da-f]*'|0x[\da-f]+|[-+]?\d[-+\d.e]*|true|false""")
 _ARITHMETIC: Final = ("add", "sub", "mul", "div", "intdiv", "mod")
 _NOT_IMMUTABLE: Final = re.compile(r"\b(?:TO_CHAR|CONCAT_WS)\(|CURRENT_|LOCALTIME")
 
@@ -110,7 +109,7 @@ class TargetTable:
         return column.name.lower() in self.source.misfits
 
     def _has_misfits(self, column: SourceColumn) -> bool:
-        default = [column.default.encode(errors="surrogateescape")] if _CONSTANT.fullmatch(column.default) else []
+        default = [column.default.encode(errors="surrogateescape")] if CONSTANT.fullmatch(column.default) else []
         return bool(self.source.misfits[column.name.lower()] or count_misfits(column, default))
 
     def _column(self, key: str, column: SourceColumn) -> Iterator[str]:
@@ -145,7 +144,7 @@ class TargetTable:
         elif column.generated:
             yield f"GENERATED ALWAYS AS ({self._generation(column, target)}) STORED"
             self.generated.add(key)
-        elif _CONSTANT.fullmatch(column.default):
+        elif CONSTANT.fullmatch(column.default):
             if (text := _constant_default(column, target)) is not None:
                 yield f"DEFAULT {literal(text)}"
         elif column.default:
@@ -201,7 +200,8 @@ def _clock(column: SourceColumn) -> str:
 
 def _constant_default(column: SourceColumn, target: Column) -> str | None:
     try:
-        return converter(column.type, target.type, "utf-8", "+00:00")(column.default.encode(errors="surrogateescape"))
+        convert = converter(column.type, column.arguments, target.type, "utf-8", "+00:00")
+        return convert(column.default.encode(errors="surrogateescape"))
     except UnicodeDecodeError as error:
         raise UntranslatableError("it is not valid UTF-8") from error
     except ConstantError as error:

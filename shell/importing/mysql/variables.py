@@ -3,19 +3,9 @@
 from typing import Final
 
 from exdbsql.shell.importing.mysql.clauses import Clauses
-from exdbsql.shell.importing.mysql.constants import MYSQL_LATIN1
+from exdbsql.shell.importing.mysql.constants import CODECS
 from exdbsql.shell.importing.mysql.script import DumpError
 
-# Big5, GBK and Shift JIS are missing because the second byte of a character can be a backslash.
-_CODECS: Final = {
-    **dict.fromkeys(["", "utf8", "utf8mb3", "utf8mb4", "binary", "ascii", "default"], "utf-8"),
-    **{name: name for name in ("cp1250", "cp1251", "cp1256", "cp1257", "cp850", "cp852", "cp866", "latin2", "latin5")},
-    **{name: name for name in ("greek", "hebrew", "tis620", "macroman", "ujis", "euckr", "gb2312")},
-    "latin1": MYSQL_LATIN1,
-    "latin7": "iso8859-13",
-    "koi8r": "koi8-r",
-    "koi8u": "koi8-u",
-}
 # A dump saves settings in these variables and restores them: around the whole dump, and around each definition.
 SAVED_FOR_DUMP: Final = frozenset({"@old_sql_mode", "@old_character_set_client"})
 SAVED_FOR_DEFINITION: Final = "@saved_cs_client"
@@ -50,9 +40,9 @@ class Variables:
     def encoding(self) -> str:
         """The codec of the statements."""
         name = self._values.get("character_set_client", "").lower()
-        if name not in _CODECS:
+        if name not in CODECS:
             raise DumpError(f'character set "{name}" is not supported; dump with --default-character-set=utf8mb4')
-        return _CODECS[name]
+        return CODECS[name]
 
     @property
     def zone(self) -> str:

@@ -18,25 +18,38 @@ from exdbsql.shell.commands.scripts import inputs
 from exdbsql.shell.execution.script_lines import Lines, ScriptEncodingError
 from exdbsql.shell.importing.copy_text import encode_lines
 from exdbsql.shell.importing.objects import RELATIONS, created_object, read_name
+from exdbsql.shell.importing.postgresql.old_strings import with_escape_strings
 from exdbsql.shell.importing.postgresql.spool import Records
 from exdbsql.shell.importing.steps import Chunk, Definition, Name, Omission, Plan, Step, Table, Writes
 from exdbsql.shell.importing.translation.names import qualified, quote
 from exdbsql.shell.render.progress import progress_bar
 
-_CALL: Final = re.compile(r"SELECT (?:pg_catalog\.)?(\w+)\(", re.IGNORECASE)
-_SETVAL: Final = re.compile(r"'((?:[^']|'')+)', *(-?\d+)(?:, *(true|false))?\)", re.IGNORECASE)
+_CALL: Final = re.compile(r"SELECT (?:pg_catalog\.)?(\w+) ?\(", re.IGNORECASE)
+_SETVAL: Final = re.compile(r"'((?:[^']|'')+)', *(-?\d+)(?:, *(true|false|'[tf]'))?\)", re.IGNORECASE)
 _SUBJECT_LENGTH: Final = 100
+_VERSION_7: Final = re.compile(r"-- (?:Data for )?TOC [eE]ntry (?:ID )?\d+ \(OID ")
+_TRIGGER_SWITCH: Final = re.compile(r'(?:CREATE TEMP TABLE|DROP TABLE) "tr"|INSERT INTO "tr" SELECT|UPDATE \S*pg_class')
+_PLPGSQL: Final = re.compile(r"CREATE (?:OR REPLACE |TRUSTED )*PROCEDURAL LANGUAGE '?plpgsql\b")
 
 
 class _DumpLines(Lines):
-    """Notices a dump that lacks its closing comment."""
+    """Notices a dump that lacks its closing comment, and converts the strings of older dumps."""
 
-    is_unfinished = False
+    is_unfinished = is_version_7 = has_guessed = False
+    escapes: bool | None = None  # whether a backslash starts an escape, if the dump says so
+    predates_setting = False
+    _opening = ""
 
     def __next__(self) -> str:
         line = super().__next__()
         if line.startswith("-- PostgreSQL database dump"):
             self.is_unfinished = "complete" not in line
+        elif self.escapes is None and _VERSION_7.match(line):
+            self.is_version_7 = self.predates_setting = True
+        elif self.predates_setting if self.escapes is None else self.escapes:
+            written, was_open = line, self._opening
+            line, self._opening = with_escape_strings(line, was_open)
+            self.has_guessed |= self.escapes is None and "\\" in line and bool(was_open or line != written)
         return line
 
     def copy_rows(self) -> Iterator[str]:
@@ -76,7 +89,12 @@ class _Reader:
             else:
                 for sql in self._split(item.text):
                     self._statement(sql)
-        if self._lines.is_unfinished:
+        if self._lines.has_guessed:
+            reason = "backslashes start escapes, as before PostgreSQL 8.2; SET standard_conforming_strings decides"
+            self._omissions.append(Omission("strings", reason))
+        if self._lines.is_version_7:
+            self._omissions.append(Omission("completeness", "a dump of PostgreSQL 7 has no end marker"))
+        elif self._lines.is_unfinished:
             raise DataError(f"{self._lines.name} is incomplete: the closing comment of pg_dump is missing")
         return Plan(
             script=self._steps, positions=self._positions, large_objects=self._large_objects, omissions=self._omissions
@@ -90,7 +108,9 @@ class _Reader:
 
     def _command(self, text: str) -> None:
         command = text.split()[0]
-        if command in ("\\c", "\\connect") and self._relations:
+        if text.split()[:2] == ["\\connect", "-"]:
+            self._omissions.append(Omission("owners and grants", "\\connect does not change the role"))
+        elif command in ("\\c", "\\connect") and self._relations:
             raise DataError(f"{self._place}: the dump has more than one database", hint="Dump each with pg_dump.")
         if command not in ("\\c", "\\connect", "\\restrict", "\\unrestrict"):
             self._omit(text, "an import runs no backslash commands")
@@ -102,6 +122,8 @@ class _Reader:
             case ("BEGIN" | "START" | "COMMIT" | "END", *_) | ("CREATE", "DATABASE", *_):
                 pass
             case ("DROP", *_) if not self._relations:
+                pass
+            case _ if _PLPGSQL.match(sql) or (self._lines.is_version_7 and _TRIGGER_SWITCH.match(sql)):
                 pass
             case ("CREATE" | "ALTER", "DATABASE" | "ROLE" | "USER" | "GROUP" | "SYSTEM" | "CLUSTER", *_):
                 self._omit(sql, "an import changes only the contents of the database")
@@ -119,6 +141,8 @@ class _Reader:
     def _define(self, sql: str) -> None:
         definition, tokens = Definition(_subject(sql), sql, schema=self._schema), list(scan(sql))
         words = " ".join(token.value if token.kind is TokenKind.WORD else "_" for token in tokens)
+        if words.startswith("create function ") and self._lines.escapes and "\\" in sql:
+            self._omit(sql, "a backslash in the body's strings now starts an escape only in E'...'")
         if (item := created_object(definition)) is not None:
             definition = replace(
                 definition, subject=f"{item.kind} {qualified(item.name)}", required=item.kind == "table"
@@ -144,8 +168,11 @@ class _Reader:
                 if encoding is None:
                     raise DataError(f'{self._place}: the encoding "{name}" is unknown')
                 self._lines.encoding = encoding
-            case ["standard_conforming_strings", _, "off"]:
-                raise DataError(f"{self._place}: dumps with standard_conforming_strings = off are not supported")
+            case ["standard_conforming_strings", _, value]:
+                self._lines.escapes = value.lower() in ("off", "false", "no", "0")
+            case ["check_function_bodies", *_] if not self._steps and self._lines.is_unfinished:
+                self._lines.predates_setting = True  # Later versions set standard_conforming_strings before this.
+                self._steps.append(Definition(_subject(sql), sql))
             case ["search_path", _, schema, *_]:
                 self._schema = None if schema in ("", "$user", "default") else schema
                 self._steps.append(Definition(_subject(sql), sql, required=True))
@@ -159,7 +186,7 @@ class _Reader:
         function, arguments = (call[1].lower(), sql[call.end() :]) if call else ("", "")
         if function == "setval" and (found := _SETVAL.fullmatch(arguments)):
             name = read_name(list(scan(found[1].replace("''", "'"))), self._schema)[0]
-            self._positions[qualified(name)] = int(found[2]), str(found[3]).lower() != "false"
+            self._positions[qualified(name)] = int(found[2]), str(found[3]).lower() not in ("false", "'f'")
         elif function in ("setval", "set_config"):
             self._steps.append(Definition(_subject(sql), sql))
         elif function in ("lo_create", "lo_open", "lowrite", "lo_close"):

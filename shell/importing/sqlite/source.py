@@ -57,7 +57,7 @@ def _plan(database: Database, options: Options, encoding: str) -> Plan:
     uses_citext = any(column.type == "citext" for table in tables.values() for column in table.columns.values())
     plan = Plan(
         before=[_CITEXT] if uses_citext else [],
-        tables=[_table(writer, options) for writer in writers],
+        tables=[_table(writer) for writer in writers],
         after=[
             *(definition for writer in writers for definition in writer.additions()),
             *(definition for writer in writers for definition in writer.foreign_keys(tables)),
@@ -87,11 +87,9 @@ def _check_type_options(database: Database, tables: Sequence[SourceTable], optio
             raise DataError(f'--type names column "{key}", which {database.path} does not have')
 
 
-def _table(writer: TableWriter, options: Options) -> Table:
+def _table(writer: TableWriter) -> Table:
     database, table = writer.database, writer.table
-    create, stored = writer.create()
-    if options.append:  # An existing table may not compute the generated columns.
-        stored = list(table.columns.values())
+    create, stored = writer.create(), table.columns.values()
     return Table(
         Name(None, table.name),
         create,

@@ -1,4 +1,4 @@
-"""Rules for values whose type in the target comes from --type or from an existing table."""
+"""Rules for values whose type in the target was not chosen to hold them."""
 
 import re
 import struct
@@ -29,9 +29,9 @@ def integer(value: float) -> str:
     return repr(int(value) if value.is_integer() else value)
 
 
-def noting_losses(plan: Plan, options: Options) -> Plan:
+def noting_losses(plan: Plan, options: Options, *, always: bool = False) -> Plan:
     """Returns a plan that, while its rows are read, gains a note for each column whose type changes a value."""
-    if not (options.types or options.append):
+    if not (always or options.types or options.append):
         return plan  # The source has chosen types that hold its values.
     return replace(plan, tables=[_watched(table, plan.omissions) for table in plan.tables])
 

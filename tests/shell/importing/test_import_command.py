@@ -261,3 +261,31 @@ def test_the_target_computes_its_generated_columns():
     assert query("SELECT * FROM t") == [(1, 2, "x\ty"), (2, 4, None)]
     Path("t.csv").write_text("g\n1\n")
     assert "only generated columns" in command("t.csv", "db", "--append", code=1)
+
+
+@pytest.mark.parametrize(
+    ("head", "end", "is_guessed"),
+    [
+        ("SET standard_conforming_strings = off;\nSET escape_string_warning = off;", END, False),
+        ("SET client_encoding = 'UNICODE';\nSET check_function_bodies = false;", END, True),
+        ("-- TOC entry 2 (OID 17)", "", True),
+    ],
+)
+def test_dumps_of_old_versions(head, end, is_guessed):
+    script = r"""
+CREATE PROCEDURAL LANGUAGE plpgsql;
+CREATE TABLE t (id serial, "it's" text DEFAULT 'd\\') WITHOUT OIDS; -- it's
+\connect - someone
+INSERT INTO t VALUES (1, 'a\'; \\\101'), (2, 'b;
+\\c\'
+'), (3, $x$
+'\n$x$), (4, E'\\');
+COPY "t" FROM stdin;
+5	'\\
+\.
+SELECT setval ('"t_id_seq"', 9, 'f');
+"""
+    Path("d.sql").write_text(HEAD + head + script + end, encoding="utf-8")
+    assert ("backslashes start escapes" in command("d.sql", "db")) == is_guessed
+    found = query("INSERT INTO t DEFAULT VALUES", "TABLE t")
+    assert dict(found) == {1: "a'; \\A", 2: "b;\n\\c'\n", 3: "\n'\\n", 4: "\\", 5: "'\\", 9: "d\\"}

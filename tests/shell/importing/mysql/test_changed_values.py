@@ -92,3 +92,46 @@ def test_the_report_tells_omitted_views_from_those_that_differ(importer, express
     table = "CREATE TABLE t (d double(9,2), z int(5) unsigned zerofill, day date);"
     assert importer.load(f"{table} CREATE VIEW v AS SELECT {expression} FROM t;")['view "v"'] == reason
     assert importer.rows("SELECT to_regclass('v') IS NULL") == [(reason.startswith("not created"),)]
+
+
+@pytest.mark.parametrize(
+    ("declaration", "constant", "value", "note"),
+    [
+        ("date", "'03-04-05 6:07'", "2003-04-05", "time of day is discarded"),
+        ("time", "1112.7", "00:11:13", "rounded"),
+        ("decimal", "1.5", "2", "rounded"),
+        ("int AUTO_INCREMENT", "0", "2", "the key 0 gets the next value"),
+        ("int AUTO_INCREMENT", "5), (3, NULL", "6", "may leave gaps"),
+        ("int AS (n * 2)", "5", "5", "not generated"),
+    ],
+)
+def test_a_constant_that_its_column_changes_is_listed(importer, declaration, constant, value, note):
+    assert note in str(importer.load(one_value(declaration, constant)))
+    assert importer.rows("SELECT max(x)::text FROM t") == [(value,)]
+
+
+@pytest.mark.parametrize(
+    ("declaration", "constant"),
+    [("date", "'01/02/2020'"), ("date", "'today'"), ("time", "'10:00 PM'"), ("text", "1e3"), ("text", "_ucs2'ab'")],
+)
+def test_a_constant_without_a_certain_meaning_is_refused(importer, declaration, constant):
+    with pytest.raises(exdbsql.DataError, match='line 1, column "x"'):
+        importer.load(one_value(declaration, constant))
+
+
+@pytest.mark.parametrize(("mode", "option"), [("NO_AUTO_VALUE_ON_ZERO", ""), ("", "AUTO_INCREMENT=2")])
+def test_a_dump_keeps_the_key_0(importer, mode, option):
+    importer.load(f"SET sql_mode='{mode}'; CREATE TABLE t (x serial) {option}; INSERT INTO t VALUES (0), (1);")
+    assert importer.rows("SELECT x FROM t ORDER BY x") == [(0,), (1,)]
+
+
+def test_rows_can_ask_for_the_current_time(importer):
+    script = "CREATE TABLE t (a timestamp, b timestamp DEFAULT current_timestamp); INSERT INTO t (a) VALUES (Now());"
+    assert "current time" in importer.load(script)['columns "t.a", "t.b"']
+    assert importer.rows("SELECT a = b AND a <= now() FROM t") == [(True,)]
+
+
+def test_rows_in_a_file_of_their_own_follow_the_rules_of_mysql(importer):
+    importer.load("CREATE TABLE t (d date, /*!50705 g geometry */ /*!80003 SRID 0 */ /*!50705 NOT NULL,*/ t time);")
+    importer.load("INSERT INTO t VALUES ('03-04-05',/*!50705 0x01,*/1112),\n(NULL,/*!50705 '',*/NULL);", append=True)
+    assert importer.rows("SELECT d::text, g, t::text FROM t") == [("2003-04-05", b"\1", "00:11:12"), (None, b"", None)]

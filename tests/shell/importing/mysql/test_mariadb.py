@@ -1,6 +1,7 @@
 """Compares imports with a running MariaDB, if one is installed."""
 
 import getpass
+import random
 import shutil
 import subprocess
 import tempfile
@@ -107,3 +108,73 @@ def test_generated_values_and_defaults_are_the_same(importer, run):
     for query in ("SELECT label, half, tax FROM t", "INSERT INTO t (id) VALUES (2) RETURNING state, length(stamp)"):
         (row,) = importer.rows(query)
         assert list(map(printed, row)) == run("mariadb", "-N", "computed", sql=query).decode().split()
+
+
+def random_text(rng):
+    return "".join(
+        rng.choices([*"a'\"\\\n\r\t ,;()%_é😀\x1a\ufeff", "/*!50705 ", "*/", "-- ", "NULL"], k=rng.randrange(9))
+    )
+
+
+def random_date(rng, clock=()):
+    year, *rest = rng.randint(1971, 2037), rng.randint(1, 12), rng.randint(1, 28), *map(rng.randrange, clock)
+    year, mark = str(year)[rng.choice([0, 2]) :], rng.choice("-/.^")
+    digits = year + "".join(f"{part:02}" for part in rest)
+    written = f"{year}{mark}{rest[0]}{mark}{rest[1]} {':'.join(map(str, rest[2:]))}".strip()
+    return rng.choice([f"'{written}'", f"N'{written}'", f"'{digits}'", digits if digits[0] != "0" else "NULL"])
+
+
+def one_of(constants):
+    return lambda rng: rng.choice(constants.split("|"))
+
+
+CONSTANTS = {
+    "date DEFAULT '03-04-05'": random_date,
+    "datetime": lambda rng: random_date(rng, (24, 60, 60)),
+    "time": one_of("1112|'1112'|'11:12'|5|'8:3:2'|101112"),
+    "time DEFAULT 12": one_of("-1112|'2 10:00'|1001112|'24:00:00'|'-1 01:02:03'"),
+    "year": one_of("1|69|70|'0'|'00'|'99'|2155"),
+    "text": lambda rng: "'" + random_text(rng).replace("\\", "\\\\").replace("'", "''") + "'",
+    "mediumtext": lambda rng: f"_utf8mb4 x'{random_text(rng).encode().hex()}'",
+    "nvarchar(9) DEFAULT N'é'": one_of("N'ü'|_latin1'é'|_latin1 0xE9|007|+1.50|.5|-0|1.|TRUE|0b1000001|'a '"),
+    "national char(4)": one_of("'a  '|' a'|''"),
+    "binary(3)": one_of("'a'|0x00|012|_binary 'é'|''"),
+    "blob": lambda rng: f"x'{rng.randbytes(rng.randrange(30)).hex()}'",
+    "enum('2', '1', 'Ab')": one_of("1|'1'|2|'3'|'aB'|'Ab '"),
+    "set('b', 'a', '1')": one_of("'a,b'|'A,a'|1|'1'|7|0|''"),
+    "dec(30,5) DEFAULT .5": lambda rng: f"{rng.randint(-(10**24), 10**24)}.{rng.randrange(10**7)}",
+    "numeric": one_of("1.5|-2.5|'7'|1e3"),
+    "int8 unsigned": lambda rng: str(rng.getrandbits(64)),
+}
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_random_scripts_and_their_dumps_give_the_values_of_mariadb(importer, run, seed):
+    rng, kinds = random.Random(seed), {f"c{at}": kind for at, kind in enumerate(CONSTANTS)}
+    script = f"CREATE TABLE t (id serial, {', '.join(map(' '.join, kinds.items()))}) CHARSET utf8mb4 AUTO_INCREMENT 5;"
+    for _ in range(60):
+        names = rng.sample(list(kinds), rng.randint(1, len(kinds)))
+        forms = rng.choices(["{}", "NULL", "default", "/*!40101 {}*/", "{} /* ') */"], [9, 1, 1, 1, 1], k=len(names))
+        values = [form.format(CONSTANTS[kinds[name]](rng)) for form, name in zip(forms, names, strict=True)]
+        script += f"\nINSERT INTO t ({', '.join(names)}) VALUES ({', '.join(values)}) -- it's\n;"
+    run("mariadb", "--binary-mode", sql=f"CREATE OR REPLACE DATABASE r; USE r; {script}")
+    query = f"SELECT id, {', '.join(f'hex(concat({name}))' for name in kinds)} FROM t ORDER BY id"
+    expected = run("mariadb", "-N", "r", sql=query).decode().splitlines()
+    raw = [name if kind.startswith("b") else f"convert_to({name}::text, 'UTF8')" for name, kind in kinds.items()]
+    shown = ", ".join(f"upper(encode({each}, 'hex'))" for each in raw)
+    flag = ["--opt", "--hex-blob", "--compact", "--skip-extended-insert"][seed]
+    for dump in (script, run("mariadb-dump", flag, "r")):
+        importer.load(dump, if_exists="replace")
+        rows = importer.rows(f"SELECT id, {shown} FROM t ORDER BY id")
+        for row, line in zip(rows, expected, strict=True):
+            assert list(map(printed, row)) == line.split("\t")
+
+
+@pytest.mark.parametrize(("places", "differs"), [(2, False), (8, False), (9, True), (20, True)])
+def test_a_generated_quotient_keeps_its_digits(importer, run, places, differs):
+    script = f"CREATE TABLE t (a bigint, q decimal(50,{places}) AS (a / 3)); INSERT INTO t (a) VALUES (2), ({10**18});"
+    query = "SELECT q FROM t ORDER BY a"
+    expected = run("mariadb", "-N", sql=f"CREATE OR REPLACE DATABASE q; USE q; {script} {query}").decode().split()
+    assert ("digits can differ" in str(importer.load(script))) == differs
+    assert ("not generated" in str(importer.load(run("mariadb-dump", "q"), if_exists="replace"))) == differs
+    assert [str(q) for (q,) in importer.rows(query)] == expected
