@@ -59,10 +59,12 @@ class Target:
         return int(self.value(f"SELECT count(*) FROM {qualified(name)}"))
 
     def column_types(self, name: Name) -> dict[str, str]:
-        """Returns the SQL type of each column."""
+        """Returns the SQL type of each column. For a domain, it is the base type."""
         rows = self.query(
-            "SELECT attname, format_type(atttypid, atttypmod) FROM pg_attribute "
-            f"WHERE attrelid = {self.oid(name) or 0} AND attnum > 0 AND NOT attisdropped ORDER BY attnum"
+            "WITH RECURSIVE c (number, name, id, modifier, depth) AS (SELECT attnum, attname, atttypid, atttypmod, 0 "
+            f"FROM pg_attribute WHERE attrelid = {self.oid(name) or 0} AND attnum > 0 AND NOT attisdropped UNION ALL "
+            "SELECT number, name, typbasetype, typtypmod, depth + 1 FROM c JOIN pg_type ON oid = id AND typtype = 'd') "
+            "SELECT name, format_type(id, modifier) FROM c ORDER BY number, depth"
         )
         return {row[0]: row[1] for row in rows}
 
@@ -123,7 +125,8 @@ class Target:
         count = self.copy(replace(table, columns=[extra.get(column, column) for column in table.columns]))
         for column, given in (map(quote, pair) for pair in extra.items()):
             differs = f"{column} IS DISTINCT FROM {given}"
-            if self.query(f"SELECT 1 FROM {name} WHERE {differs} LIMIT 1"):
+            # A script for MariaDB can write NULL in place of every generated value.
+            if self.value(f"SELECT bool_or({differs}) AND count({given}) > 0 FROM {name}"):
                 self.query(f"ALTER TABLE {name} ALTER {column} DROP EXPRESSION")
                 self.query(f"UPDATE {name} SET {column} = {given} WHERE {differs}")
                 reason = "it keeps its values but is not generated: the expression gives other values here"

@@ -146,8 +146,8 @@ class Rows:
     ) -> list[str]:
         name = self.names[position] if self.names else str(position + 1)
         column = self._table.columns.get(name.lower())
-        declared = (column.type, column.arguments) if column else (None, [])
-        convert = converter(*declared, type_name, reading.encoding, reading.zone)
+        kind, arguments = (column.type, column.arguments) if column else (None, [])
+        convert = converter(kind, arguments, type_name, reading.encoding, reading.zone)
         fields: list[str] = []
         try:
             for constant in columns.get(name.lower()) or [_DEFAULT] * len(lines):

@@ -2,10 +2,13 @@
 
 import gzip
 import os
+import random
 import shutil
+import subprocess
 from contextlib import closing
 from pathlib import Path
 
+import psycopg
 import pytest
 from click.testing import CliRunner
 
@@ -289,3 +292,23 @@ SELECT setval ('"t_id_seq"', 9, 'f');
     assert ("backslashes start escapes" in command("d.sql", "db")) == is_guessed
     found = query("INSERT INTO t DEFAULT VALUES", "TABLE t")
     assert dict(found) == {1: "a'; \\A", 2: "b;\n\\c'\n", 3: "\n'\\n", 4: "\\", 5: "'\\", 9: "d\\"}
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not (os.environ.get("EXDBSQL_POSTGRESQL") and shutil.which("pg_dump")), reason="needs PostgreSQL")
+@pytest.mark.parametrize("standard", ["on", "off"])
+@pytest.mark.parametrize("flag", ["--no-owner", "--inserts", "--format=custom"])
+def test_random_rows_survive_pg_dump(standard, flag):
+    rng, server, table = random.Random(flag), os.environ["EXDBSQL_POSTGRESQL"], f"round_trip_{os.getpid()}"
+    pieces = [*"an'\"\\\n\r\t;é😀", "$$", "--", "/*", "\n\\.\n", "\\N"]
+    rows = [(n, "".join(rng.choices(pieces, k=n % 12)), rng.randbytes(n % 5), rng.random()) for n in range(200)]
+    environment = os.environ | {"PGOPTIONS": f"-c standard_conforming_strings={standard} -c bytea_output=escape"}
+    with psycopg.connect(server) as source:
+        source.execute(f"CREATE TABLE {table} (n int, t text, b bytea, f float8)")
+        source.cursor().executemany(f"INSERT INTO {table} VALUES (%s, %s, %s, %s)", rows)
+        source.commit()
+        dump = subprocess.run(["pg_dump", flag, "-t", table, "-f", "d", server], env=environment, check=False)
+        source.execute(f"DROP TABLE {table}")
+    dump.check_returncode()
+    command("d", "db")
+    assert query(f"SELECT * FROM {table} ORDER BY n") == rows

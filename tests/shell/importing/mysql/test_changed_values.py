@@ -135,3 +135,15 @@ def test_rows_in_a_file_of_their_own_follow_the_rules_of_mysql(importer):
     importer.load("CREATE TABLE t (d date, /*!50705 g geometry */ /*!80003 SRID 0 */ /*!50705 NOT NULL,*/ t time);")
     importer.load("INSERT INTO t VALUES ('03-04-05',/*!50705 0x01,*/1112),\n(NULL,/*!50705 '',*/NULL);", append=True)
     assert importer.rows("SELECT d::text, g, t::text FROM t") == [("2003-04-05", b"\1", "00:11:12"), (None, b"", None)]
+
+
+def test_null_can_stand_for_generated_values(importer):
+    importer.load(one_value("int AS (n * 2)", "NULL"))
+    assert importer.rows("SELECT * FROM t ORDER BY n") == [(1, 2), (2, 4)]
+
+
+def test_a_domain_is_read_as_its_base_type(importer):
+    for sql in ("DOMAIN a numeric(5,1)", "DOMAIN b a", "TABLE t (n int, x b)"):
+        importer.connection.execute(f"CREATE {sql}")
+    importer.connection.commit()
+    assert "rounded" in str(importer.load(one_value("double", 1.25), append=True))
