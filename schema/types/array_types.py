@@ -18,7 +18,6 @@ def array_conversions(
     """Behaviour of the array type `name`. With `lists_are_elements` (json, rows) a list within a list is a value."""
     nested = (Array,) if lists_are_elements else (Array, list, tuple)
     coerce_element: Callable[[Any], Any] = element.coerce
-    swap = str.maketrans(f",{delimiter}", f"{delimiter},")
 
     def convert(value: Any) -> Any:
         return of_sequence(value) if isinstance(value, nested) else coerce_element(value)
@@ -36,16 +35,9 @@ def array_conversions(
         raise mismatch(name, value)
 
     def parse(text: str) -> Array:
-        if delimiter == ",":
-            return parse_array(text, element.parse)
-        return parse_array(text.translate(swap), lambda one: element.parse(one.translate(swap)))
-
-    def formatted(value: Array) -> str:
-        if delimiter == ",":
-            return format_array(value, element.format)
-        return format_array(value, lambda one: element.format(one).translate(swap)).translate(swap)
+        return parse_array(text, element.parse, delimiter)
 
     guard = None
     if element.guard is not None and element.exact in (str, int):
         guard = f"type({{v}}) is Array and all([{element.guard.format(v='element')} for element in {{v}}.elements])"
-    return Conversions(None, guard, coerce, parse, formatted)
+    return Conversions(None, guard, coerce, parse, lambda value: format_array(value, element.format, delimiter))

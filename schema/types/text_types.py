@@ -18,6 +18,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, Error
 from exdbsql.schema.types.datetime_types import format_date, format_time, format_timestamp, format_timestamptz
 from exdbsql.schema.types.number_types import has_invalid_padding
+from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.array_text import format_array
 from exdbsql.schema.values.bytes_text import format_bytes
@@ -28,7 +29,7 @@ from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.schema.values.numbers import format_double, format_numeric, integer_to_numeric
 from exdbsql.schema.values.record import Record, format_record
-from exdbsql.schema.values.typed_value import TypedValue
+from exdbsql.schema.values.typed_value import TypedValue, Unordered
 
 MAX_LENGTH = 10_485_760  # PostgreSQL's bound for varchar(n) and char(n)
 
@@ -48,6 +49,12 @@ def value_to_text(value: Any) -> str:
     raise mismatch("text", value)
 
 
+def _array_to_text(value: Array) -> str:
+    first = next((one for one in value.flat() if one is not None), None)
+    definition = TYPES.by_name[first.type_name] if isinstance(first, Unordered) else None
+    return format_array(value, _element_to_text, definition.delimiter if definition else ",")
+
+
 def _datetime_to_text(value: datetime) -> str:
     return format_timestamp(value) if value.tzinfo is None else format_timestamptz(value)
 
@@ -63,7 +70,7 @@ _TEXT_BY_CLASS: tuple[tuple[type | tuple[type, ...], Callable[[Any], str]], ...]
     (time, format_time),
     ((UUID, Interval, Jsonb, EnumValue, Inet, TypedValue), str),
     (timedelta, lambda value: str(Interval.from_timedelta(value))),
-    (Array, lambda value: format_array(value, _element_to_text)),
+    (Array, _array_to_text),
     (Record, lambda value: format_record(map(_field_to_text, value.values, value.attributes))),
 )
 

@@ -37,8 +37,10 @@ _ESCAPED = re.compile(r"\\(.)", re.DOTALL)
 _MUST_QUOTE = re.compile(r'[{},"\\ \t\n\r\v\f]|\Anull\Z|\A\Z', re.IGNORECASE)
 
 
-def parse_array(text: str, parse_element: Callable[[str], Any]) -> Array:
+def parse_array(text: str, parse_element: Callable[[str], Any], delimiter: str = ",") -> Array:
     """The array that `text` means. Raises DataError 22P02 for what is none, and what `parse_element` raises."""
+    if delimiter != ",":
+        return parse_array(_swapped(text, delimiter), lambda one: parse_element(_swapped(one, delimiter)))
     if _BARE_WORDS.fullmatch(text) and "null" not in text.lower():
         return Array.of_elements(tuple(map(parse_element, yielding(text[1:-1].split(",")))))
     if _FLAT.fullmatch(text):
@@ -53,6 +55,11 @@ def parse_array(text: str, parse_element: Callable[[str], Any]) -> Array:
     if dimensions is not None and made.dimensions != dimensions:
         raise _malformed(text, "Specified array dimensions do not match array contents.")
     return made
+
+
+def _swapped(text: str, delimiter: str) -> str:
+    """Exchange commas and another delimiter, so that one syntax serves both."""
+    return text.translate(str.maketrans(f",{delimiter}", f"{delimiter},"))
 
 
 def _unescaped(text: str) -> str:
@@ -150,8 +157,10 @@ def _trimmed(plain: str) -> str:
     return cut + plain[len(cut)] if backslashes % 2 else cut
 
 
-def format_array(array: Array, format_element: Callable[[Any], str]) -> str:
+def format_array(array: Array, format_element: Callable[[Any], str], delimiter: str = ",") -> str:
     """PostgreSQL's text of an array."""
+    if delimiter != ",":
+        return _swapped(format_array(array, lambda one: _swapped(format_element(one), delimiter)), delimiter)
     return "{" + checked_join(",", (_format(element, format_element) for element in yielding(array.elements))) + "}"
 
 

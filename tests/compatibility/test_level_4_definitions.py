@@ -5,6 +5,10 @@ import released
 
 import exdbsql
 import loopback
+from exdbsql.common.address import Address
+from exdbsql.database.database import Database
+from exdbsql.engine.database import Database as Engine
+from exdbsql.server.service import SqlService
 
 SCHEMA = "CREATE FUNCTION f(n integer) RETURNS integer RETURN n; CREATE VIEW v AS SELECT f(1); CREATE TABLE t (n int);"
 NEWER = (
@@ -62,3 +66,18 @@ def test_they_are_refused_beside_the_release_and_work_after_the_upgrade(tmp_path
         assert run(2, "TABLE v UNION TABLE namesakes") == [(1,)]
     finally:
         cluster.stop()
+
+
+@pytest.mark.slow
+def test_the_released_driver_reads_points_and_virtual_columns():
+    script = "c = exdbsql.connect(sys.argv[1]); print(list(c.execute('TABLE t')), *c._session.dictionary().tables)"
+    with Database("exdb", Engine(exdbsql.load_dictionary(""))) as database:
+        service = SqlService(database, Address("127.0.0.1", 0))
+        service.start()
+        try:
+            with exdbsql.connect(url := f"exdb://{service.address}/") as con:
+                con.execute("CREATE TABLE t (at point, x int GENERATED ALWAYS AS (at[0]))")
+                con.execute("INSERT INTO t VALUES ('1,2')")
+            assert released.run(script, url, commit=released.LEVEL_3_COMMIT).strip() == "[('(1,2)', 1)] t"
+        finally:
+            service.stop()
