@@ -39,7 +39,9 @@ WRITERS = {
 
 
 @pytest.mark.parametrize(
-    "seeds", [range(25), pytest.param(range(25, 1000), marks=pytest.mark.soak)], ids=["few", "many"]
+    "seeds",
+    [range(25), pytest.param(range(25, 1000), marks=[pytest.mark.soak, pytest.mark.timeout(600)])],
+    ids=["few", "many"],
 )
 @pytest.mark.parametrize("name", WRITERS)
 def test_random_tables_keep_their_values(tmp_path, name, seeds):
