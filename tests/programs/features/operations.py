@@ -18,3 +18,9 @@ def restart(g):
 def dump(g):
     g.need(g.is_disrupted and len(g.history) > 100)
     return f"\\dump {g.choice(['exdbsql', 'pg_dump'])}"
+
+
+@feature(0.5)
+def checkpoint(g):
+    g.need(g.is_disrupted)
+    return "CHECKPOINT"
