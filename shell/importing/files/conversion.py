@@ -93,6 +93,7 @@ class Columns:
                 self._is_new
                 and sql_type == profile.sql_type == "boolean"
                 and (word := profile.first_misfit(spellings.BOOLEAN))
+                and not word.text.isupper()  # Spreadsheets write their booleans in capitals.
             ):
                 yield Omission(self.place(at, word.row), f'"{word.text}" is read as a boolean; see --type')
             elif profile.first and family in self._chosen and (guess := self._guess(at, family)):
@@ -101,16 +102,16 @@ class Columns:
     def _possible_list(self, at: int) -> Example | None:
         """The first value with a separator, if the column would be whole numbers that can also be lists or codes."""
         profile, item = self._profiles[at], self._doubtful_group(at)
-        if not item or self._chosen[_NUMBERS] or profile.sql_type != "numeric" or profile.first_misfit(spellings.LIST):
+        if not item or self._chosen[_NUMBERS] or profile.sql_type != "numeric":
             return None
         mark = self._convention(at, _NUMBERS)
         is_only_fit = len(_conventions(profile, _NUMBERS)) == 1
         return item if mark and mark not in item.text and (mark == "." or is_only_fit) else None
 
     def _doubtful_group(self, at: int) -> Example | None:
-        """The first value with a point or a comma, if three digits follow each of them."""
+        """The first value with a point or a comma, if all values can be lists of numbers."""
         profile = self._profiles[at]
-        return None if profile.first_misfit(spellings.GROUPS_OF_THREE) else profile.first_misfit(spellings.UNMARKED)
+        return None if profile.first_misfit(spellings.LIST) else profile.first_misfit(spellings.UNMARKED)
 
     def _guess(self, at: int, family: tuple[str, ...]) -> str | None:
         profile, convention = self._profiles[at], self._convention(at, family)

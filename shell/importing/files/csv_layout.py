@@ -18,6 +18,7 @@ from exdbsql.shell.importing.steps import Options
 # The first wins a tie, because commas are the most common within values.
 _DELIMITERS: Final = "\t;|,"
 _DECLARATION: Final = re.compile(r'"?sep=(.)"?[,;\t]*[\r\n]', re.IGNORECASE)
+_COMMENT: Final = re.compile(r"#+(?!\S| of )")  # unlike the value "#fff" and the name "# of items"
 _QUOTE_NOTES: Final = {
     "backslash": "a backslash before a quote is read as an escape",
     "stray": "a field with text after its closing quote keeps its quotes",
@@ -76,11 +77,12 @@ def _sample(file: TextFile) -> str:
 
 
 def _count_comments(file: TextFile, start: str, delimiter: str) -> int:
-    """The last lines with # are the header or data, if they have as many fields as the line that follows."""
+    """Counts the leading comments. The last lines with # are rows, if they are as wide as the line after them."""
     outline = RecordReader(file, delimiter).outline
-    count, separators = 0, outline(start).partition("\n")[0].count(delimiter)
+    count, following = 0, outline(start).partition("\n")[0]
+    separators = range(following.rstrip(delimiter).count(delimiter) or 1, following.count(delimiter) + 1)
     for number, line in enumerate(takewhile(lambda line: line[:1] in "#", _lines(file)), 1):
-        if line and (outline(line).count(delimiter) != separators or (not separators and line[:2] in "# ")):
+        if line and (outline(line).count(delimiter) not in separators if separators else _COMMENT.match(line)):
             count = number
     return 0 if start.startswith("#") else count
 

@@ -42,14 +42,16 @@ def read_arrays(file: TextFile, options: Options, notes: list[Omission]) -> dict
     paths = [arrays[name] for name in chosen_parts(file.path, list(arrays), options.sheet)]
     depth = min(map(len, paths), default=0)
     paths = [path for path in paths if len(path) == depth]
-    if not 0 < len(paths) <= _MAX_ARRAYS or len(dict(members)) < len(members):
+    tables = {"_".join(path): path for path in paths}
+    repeats_name = len(tables) < len(paths) or len(dict(members)) < len(members)
+    if repeats_name or not 0 < len(paths) <= _MAX_ARRAYS:
         return {"": JsonFile(file, options, ())}
     others = dict.fromkeys(".".join(path[:depth]) for path, _ in members if path not in paths)
     if others and options.sheet is None:
         listed = ", ".join(f'"{name}"' for name in list(others)[:10]) + " and more" * (len(others) > 10)
         reason = f"skipped {listed} beside the rows; see --sheet, or set --format jsonl to read the object as one row"
         notes.append(Omission(str(file.path), reason))
-    return {"_".join(path): JsonFile(file, options, path) for path in paths}
+    return {name: JsonFile(file, options, path) for name, path in tables.items()}
 
 
 class _Key:

@@ -61,8 +61,7 @@ GROUPED: Final = {
     ",": Spelling("numeric", _grouped_number(",", "."), ",", UNMARKED),
 }
 # 101,102 can be a list, and 1.200.300 a code. A fraction, or a zero at the start of a group, shows a number.
-LIST: Final = Spelling("", r"-?\d++(?:[.,][1-9]\d\d)*", includes=INTEGER)
-GROUPS_OF_THREE: Final = Spelling("", r"-?\d++(?:(?:,\d{3})*|(?:\.\d{3})*)", includes=INTEGER)
+LIST: Final = Spelling("", r"0|-?[1-9]\d*+(?:(?:,[1-9]\d\d)*|(?:\.[1-9]\d\d)*)", includes=INTEGER)
 LONG_YEAR: Final = Spelling("", r"\d\d?[-/.]\d\d?[-/.]\d{4}.*")
 # 192.168.100.200 is not a number with thousands separators.
 _ADDRESS: Final = Spelling("text", r"[12]?\d?\d(?:\.[12]?\d?\d){3}")
@@ -109,7 +108,7 @@ def _moments(date: str, order: str | None = None) -> tuple[Spelling, ...]:
 SPELLINGS: Final = (
     *(BOOLEAN, LOCAL_BOOLEAN),
     *(INTEGER, UNMARKED, SPACED, DECIMAL, _ADDRESS, *GROUPED.values()),
-    *(LIST, GROUPS_OF_THREE, LONG_YEAR),
+    *(LIST, LONG_YEAR),
     *_moments(rf"(?=\d{{4}}-\d\d-\d\d|1[89]|20)(?:{_date('{y}-{m}-{d}')})"),  # 4711-1-2 is a code
     *_moments(f"(?=1[5-9]|2[01]|9999)(?:{_date('{y}/{m}/{d}')})"),
     *(spelling for order in ("dmy", "mdy", "ymd") for spelling in _moments(_ordered_date(order), order)),

@@ -17,9 +17,13 @@ Row = list[str]
 
 SAMPLE_ROWS: Final = 200
 _MAX_TITLES: Final = 60
+_MAX_TOTALS: Final = 3
 _PERIOD: Final = re.compile(r"(19|20)\d\d(-\d\d-\d\d)?|\d\d?[/.]\d\d?[/.]\d{2,4}")
 _VALUE: Final = re.compile(r"\S+@\S+\.\w+|\w+://\S+|\W?\d[\d\W]*")
-_COMMON_NAME: Final = re.compile(r"(?i)(.*[ _])?(id|name|code|key|title|type|description|text|value|label)")
+_COMMON_NAME: Final = re.compile(
+    r"(.*[ _]|.*[a-z](?=[A-Z]))?(?i:id|name|code|key|title|type|description|text|value|label|category|status|comment"
+    r"|country|city|state|region|address|language|word|term|question|source|user(name)?|author|product|item)"
+)
 _NAME_STYLES: Final = (re.compile(r"[a-z_][a-z\d_ ]*"), re.compile(r"[^\d@/]+"))
 _SOURCE: Final = re.compile(r"(?i)(data )?(sources?|notes?|quelle|fuente|fonte) ?:|©")
 _PHRASE: Final = re.compile(r"[^\W\d].{0,80}[ :]")
@@ -76,7 +80,7 @@ def skipped_note(kind: str, count: int, first: str) -> str:
 
 
 def _count_titles(rows: Sequence[Row], numbers: Sequence[int]) -> int:
-    """Titles fill fewer cells than the table, or a blank line and a clear header follow them."""
+    """The number of rows above the header. Titles fill fewer cells than the table, or a clear header follows them."""
     lengths = Counter(map(len, rows))
     width = max(lengths, key=lambda length: lengths[length] * (length - 1))
     most = max(_filled(row) for row in rows if len(row) == width)
@@ -88,35 +92,72 @@ def _count_titles(rows: Sequence[Row], numbers: Sequence[int]) -> int:
     if not starts:
         return 0
     count, above = starts[0], rows[: starts[0]]
-    if not _is_clear_header(rows, count) or len(rows[count]) < most:
-        apart = (at for at in starts[1:] if numbers[at] - numbers[at - 1] > 1 or rows[at - 1][0].startswith("# "))
-        count = next((at for at in apart if _is_clear_header(rows, at)), count)
-    if _is_clear_header(rows, count):
-        return count
+    is_clear = _is_clear_header(rows, count)
+    if not is_clear or len(rows[count]) < most:
+        for at in starts[1:]:
+            if _ends_preamble(rows, numbers, at):
+                return at
+    if is_clear:
+        can_be_table = sum(len(row) == width and _filled(row) > 1 for row in above) > 1 and _filled(rows[0]) > 1
+        return count if not can_be_table or _ends_preamble(rows, numbers, count) else 0
     is_set_apart = numbers[count] - numbers[0] > count
     if any(_filled(row) > 1 for row in above):
         return count if is_set_apart and _has_only_names(rows[count]) else 0
     return count if is_set_apart or (_has_only_names(rows[count]) and most > 2) else 0
 
 
+def _ends_preamble(rows: Sequence[Row], numbers: Sequence[int], at: int) -> bool:
+    """Whether row `at` is the header, although the rows above it can be data. That needs two of three signs."""
+    header, above = rows[at], [row for row in rows[:at] if not row[0].startswith("# ")]
+    is_set_apart = numbers[at] - numbers[at - 1] > 1 or rows[at - 1][0].startswith("# ")
+    is_widest = all(_filled(row[1:]) < _filled(header[1:]) for row in above)
+    if not ((is_set_apart or is_widest) and _is_clear_header(rows, at)):
+        return False
+    names = {header[column] for column in _typed_columns(rows[at + 1 : at + 4], len(header))} - {""}
+    return is_set_apart + is_widest + (len(names) > 1) > 1
+
+
 def _footer_start(rows: Sequence[Row], numbers: Sequence[int], width: int) -> int:
-    """A footer is sparse. Data can be sparse or cut short too, so its first row needs a further sign."""
+    """The index of the footer's first row, or the number of rows. A footer follows the last full row of data."""
     end = len(rows)
     while end and (_filled(last := rows[end - 1]) != width or _TOTAL.fullmatch(last[0]) or _SOURCE.match(last[0])):
         end -= 1
-    end = end or 1
-    for at, row in enumerate(rows[end:], end):
-        text = next(filter(None, row))
+    for at in range(end or 1, len(rows) if width > 1 else 0):
         is_set_apart = numbers[at] - numbers[at - 1] > 1 and numbers[at - 1] - numbers[0] == at - 1
-        is_phrase = (_PHRASE.search(text) or _TOTAL.fullmatch(text)) and _type_of([text]) == "text"
-        is_misfit = is_phrase and _type_of(_column(rows[:at], 0)) != "text"
-        is_remark = _SOURCE.match(text) or _REMARK.match(text) or (is_set_apart and (is_phrase or text[0].isalpha()))
-        most, lengths = max(map(_filled, rows[:at])), set(map(len, rows[:at]))
-        is_sparse = all(2 * _filled(later) <= most or len(later) not in lengths for later in rows[at:])
-        data_follows = any(later[0][:1].isdigit() for later in rows[at:] if _filled(later) > 1)
-        if width > 1 and ((is_misfit and row[0] and not data_follows) or (is_remark and is_sparse)):
+        if _is_footer(rows[:at], rows[at:], is_set_apart=is_set_apart):
             return at
     return len(rows)
+
+
+def _is_footer(body: Sequence[Row], tail: Sequence[Row], *, is_set_apart: bool) -> bool:
+    """Data can be sparse or cut short too, so a footer needs a further sign. In doubt, the rows are data."""
+    first, text = tail[0], next(filter(None, tail[0]))
+    most, lengths = max(map(_filled, body)), set(map(len, body))
+    is_sparse = all(2 * _filled(row) <= most or len(row) not in lengths for row in tail)
+    is_labelled = is_set_apart or _TOTAL.fullmatch(text) or _SOURCE.match(text)
+    if not (is_sparse or is_labelled or _filled(first) == 1):
+        return False
+    typed = _typed_columns(body, max(lengths))
+    cells = [(row, at) for row in tail if len(row) in lengths for at in typed if at < len(row) and row[at]]
+    rows_with_values = len({tuple(row) for row, at in cells if _type_of([row[at]]) != "text"})
+    is_phrase = (_PHRASE.search(text) or _TOTAL.fullmatch(text)) and _type_of([text]) == "text"
+    data_follows = any(row[0][:1].isdigit() for row in tail if _filled(row) > 1)
+    if 0 in typed and first[0] and is_phrase and not data_follows:  # such as "Closing balance" below dates
+        return rows_with_values <= (_MAX_TOTALS if is_labelled else 0)
+    if rows_with_values or not is_sparse:
+        return False
+    if any(mark.match(text) and not any(mark.match(row[0]) for row in body) for mark in (_SOURCE, _REMARK)):
+        return True
+    is_prose = text.endswith((":", ".")) or len(text.split()) > max(len(row[0].split()) for row in body)
+    if is_set_apart and (is_phrase or text[0].isalpha()) and (is_prose or len(first) not in lengths or 0 in typed):
+        return True
+    # Scattered remarks leave the first column empty, and put words into several typed columns.
+    spoiled = {at for row, at in cells if not row[0] and row[at].lower() not in MISSING}
+    return len(spoiled) > 1 and all(row[0] for row in body) and (_filled(first) == 1 or not first[0])
+
+
+def _typed_columns(rows: Sequence[Row], width: int) -> list[int]:
+    return [at for at in range(width) if _type_of(_column(rows, at)) != "text"]
 
 
 def _is_clear_header(rows: Sequence[Row], at: int) -> bool:
@@ -171,6 +212,9 @@ def _doubt(header: Row, body: Sequence[Row]) -> str | None:
         for at, cell in enumerate(header)
         for style in _NAME_STYLES
     )
+    for at, cell in enumerate(header):  # a value of a column with few distinct ones would occur again
+        column = _column(body, at)
+        stands_out |= bool(cell) and cell not in column and 10 * len(set(column)) < len(column)
     return None if stands_out or _names_typed_column(header, body) else "although it resembles the other rows"
 
 

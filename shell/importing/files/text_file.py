@@ -21,8 +21,9 @@ _ERRORS: Final = "exdbsql.import"
 _FIRST_SURROGATE: Final = 0xDC00
 _INVALID: Final = re.compile("[\0\ud800-\udfff]")
 # The code pages that spreadsheets save in. With all known ones, short files get exotic guesses.
-_CODE_PAGES: Final = ("cp1252", "cp1250", "cp1251", "cp1253", "cp1254", "cp1255", "cp1256", "cp1257", "cp874")
-_OTHER_ENCODINGS: Final = ("cp932", "gb18030", "cp949", "cp950", "euc_jp", "koi8_r", "mac_roman", "cp850", "latin2")
+_CODE_PAGES: Final = ("cp1252", "cp1250", "cp1254", "cp1257", "mac_roman", "cp850", "latin2")
+_EAST_ASIAN: Final = ("cp932", "gb18030", "cp949", "cp950", "euc_jp")
+_OTHER_ALPHABETS: Final = ("cp1251", "cp1253", "cp1255", "cp1256", "cp874", "koi8_r")  # no letter of a word is ASCII
 _OTHER_LATIN: Final = ("cp1250", "cp1254", "cp1257", "iso8859-2")
 _TIE: Final = 0.01  # a single word such as "naïve" gives a wrong encoding a lead of up to this confidence
 
@@ -134,7 +135,8 @@ def _guess_encoding(path: Path) -> str:
         return "utf-8"
     import chardet  # slow to import, and rarely needed
 
-    found = chardet.detect_all(sample, ignore_threshold=True, include_encodings=_CODE_PAGES + _OTHER_ENCODINGS)
+    candidates = _CODE_PAGES + _EAST_ASIAN + (_OTHER_ALPHABETS if re.search(rb"[\x80-\xff]{2}", sample) else ())
+    found = chardet.detect_all(sample, ignore_threshold=True, include_encodings=candidates)
     scores = {codecs.lookup(guess["encoding"] or "utf-8").name: guess["confidence"] for guess in found}
     best = next(iter(scores))
     if scores[best] - scores.get("cp1252", -1) > _TIE:

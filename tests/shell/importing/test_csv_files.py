@@ -92,6 +92,7 @@ def test_layouts_give_the_same_table(load, data):
         ("cp1252", "Größe 5 € à Besançon"),
         ("cp1250", "Zażółć gęślą jaźń, właśnie że książka była dłuższa"),
         ("cp1252", "it’s naïve"),
+        ("cp1252", "½ ¼"),
         ("cp1254", "İstanbul Şanlıurfa Muğla"),
         ("cp1250", "Győr Hódmezővásárhely"),
         ("cp1257", "Šiauliai Panevėžys Klaipėda"),
@@ -268,6 +269,7 @@ TABLE = "a,b,c\n1,x,2\n3,y,4\n"
         pytest.param("## key=value\n" * 20_000, "", id="long"),
         ("", "Total,,6\n"),
         ("", "\nSource: office, Bern, 2024\n"),
+        ("Stock,,\nas,counted,\nby,us,\n", ""),
         ("Title\n" * 9, "Made by the office\n" * 9),
     ],
 )
@@ -286,7 +288,10 @@ def test_lines_around_the_table_are_skipped_and_named(load, above, below, delimi
         ('a,b\n1,"101,102"\n2,"201,202,203"\n', {}, "1|101,102 2|201,202,203", "a list or a number"),
         ('a,b\n1.5,"101,102"\n', {}, "1.5|101,102", "a list or a number"),
         ("a;b\n1;1.200.300\n", {}, "1|1.200.300", "a list or a number"),
-        ('a,b\n1,"1,200,000"\n', {}, "1|1200000", "is read as 1200000"),
+        ('a,b\n1,"1,200,000"\n', {}, "1|1200000", ""),
+        ("a;b\nWAHR;0,125\n", {}, "true|0.125", ""),
+        ("Country,Capital\nItaly,Rome\n", {}, "Italy|Rome", ""),
+        ("Pet,Home\n" + "Cat,Rome\n" * 11, {}, " ".join(["Cat|Rome"] * 11), ""),
         ('a,b\n1,"1,200,300"\n', {"decimal": "."}, "1|1200300", ""),
         ('a,b\n1,"1,200,300"\n', {"existing": "a int, b int"}, "1|1200300", "is read as 1200300"),
         ("a;b\n1,5;101,102\n", {}, "1.5|101.102", "is read as 101.102"),
@@ -320,6 +325,28 @@ def test_a_second_reading_keeps_the_text_or_gives_a_note(load, data, options, ro
     found = load(data, **options)
     assert " ".join("|".join(map(str, row)) for row in found.rows) == rows
     assert note in found.notes if note else not found.notes
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        "id,name,x\n1,a,2\n2,b,3\nA 17,c,\n",
+        "age,n,note\n1,5,\n2,6,\nover 90,7,\nnot known,8,\n",
+        "age,n,x,y\n1,5,a,b\nover 90,7,,\n",
+        "item,n\npen,1\n\nink,\npad,\n",
+        "item,n,x,y\npen,1,2,3\n\nred ink,4,,\n",
+        "task,due\n* buy,1\n* call,\n",
+        "name,a,b,c,d,e\nAnn,1,2,3,4,5\nBob,ill,away,,,\n",
+        "name,city,zip\nAnn,Bonn,x\n\nCy,Rome,unknown\nDi,Oslo,12\n",
+        "name,town,,\nAnn,Bonn,,\nBob,Bern,x,open\nCy,Ulm,z,3\n",
+        "#id,name\n1,a,\n2,c,\n",
+        "# of items\n1\n2\n",
+    ],
+)
+def test_odd_rows_of_data_are_not_skipped(load, data):
+    found = load(data)
+    firsts = [line.partition(",")[0] for line in data.splitlines() if line]
+    assert [found.columns[0], *(row[0] for row in found.rows)] == firsts
 
 
 def test_headers(load):

@@ -117,3 +117,8 @@ def test_existing_types_decide(load):
 def test_an_error_names_its_line(load, text, message):
     with pytest.raises(DataError, match=message):
         load(text)
+
+
+def test_arrays_whose_tables_would_share_a_name_stay_in_one_row(tmp_path):
+    (tmp_path / "a.json").write_text('{"a_b": {"c": [{"x": 1}]}, "a": {"b_c": [{"x": 2}]}}')
+    assert imported(tmp_path / "a.json").rows == [('{"c": [{"x": 1}]}', '{"b_c": [{"x": 2}]}')]

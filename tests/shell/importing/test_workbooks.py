@@ -56,6 +56,15 @@ def test_titles_and_footers(save):
     assert imported(path, skip_lines=3, skip_footer=2) == found._replace(notes="")
 
 
+def test_remarks_in_several_cells(save):
+    table = [list("abcde"), *([name, "k", 1, True, date(2024, 1, 2)] for name in "xyz")]
+    above = [["Staff"], ["as", "of", None, "last", "week"], ["draft", None, None, None, "two"]]
+    below = [["Checked"], [None, None, "by", "hand"], [None, None, None, None, "twice"]]
+    found = imported(save(one=above + table + below))
+    assert found[:3] == imported(save(one=table))[:3]
+    assert re.findall('row "(.*)" and 2 more', found.notes) == ["Staff", "Checked"]
+
+
 def test_data_after_a_blank_row_is_no_footer(save):
     rows = [[None, "a", "b"], ["x", 1, 2], [], ["y", 3, 4]]
     assert imported(save(one=rows)).rows == [("x", "1", "2"), ("y", "3", "4")]
