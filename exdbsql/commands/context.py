@@ -188,8 +188,13 @@ class CommandSession(Protocol):
     def run(self, sql: str, parameters: Parameters = None) -> Answer:
         """Execute one statement."""
 
-    def open_query(self, sql: str, parameters: Parameters, *, scrolls: bool = False) -> Answer:
-        """Like `run`, for a cursor. In a transaction block, a query with effects or settings computes no row yet."""
+    def open_query(
+        self, sql: str, parameters: Parameters, planned: PlannedStatement | None = None, *, scrolls: bool = False
+    ) -> Answer:
+        """Like `run`, for a cursor. In a transaction block, a query with effects or settings computes no row yet.
+
+        `planned` runs without a check of privileges, unless DDL has outdated it.
+        """
 
     def notice(self, text: str, level: str = "") -> None:
         """Queue a notice for the client."""
@@ -217,7 +222,7 @@ class CommandSession(Protocol):
         """Plan a query or a data-modifying statement. `parameters` give the types that the text leaves open."""
 
     def try_plan(self, sql: str, parameters: Parameters) -> object:
-        """The plan of a text, or None if it is invalid."""
+        """The plan of a text, or None if it is invalid. Privileges are not checked."""
 
     def plan_query(self, sql: str, parameters: Parameters = None) -> PlannedStatement:
         """Plan a query."""

@@ -1,7 +1,8 @@
 """Makes a cursor return the keys of its rows, which WHERE CURRENT OF needs.
 
 A cursor is updatable for the tables that it locks. Without a locking clause, it must read one table and not group it.
-Key columns that the query lacks are appended to its select list, and the cursor hides them.
+Key columns that the query lacks are appended to its select list, and the cursor hides them. They need no
+privilege, so the session authorizes the original query instead.
 """
 
 from collections.abc import Callable, Iterator, Mapping

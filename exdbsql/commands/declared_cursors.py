@@ -76,7 +76,10 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
     if not block.autocommitting:
         plan = partial(session.try_plan, parameters=statement.parameters)
         query = keyed_query(statement.query, planned.shape, session.names, plan, in_routine=False)
-    shape, first, _, more = session.open_query(query.sql, statement.parameters, scrolls=bool(statement.scroll))
+    authorized = query.plan if query.plan and query.plan.dictionary is planned.dictionary else None
+    shape, first, _, more = session.open_query(
+        query.sql, statement.parameters, authorized, scrolls=bool(statement.scroll)
+    )
     if query.plan is not None and shape.columns:
         shown = shape.columns[: len(planned.shape.columns or ())]
         shape = planned.shape if shown == planned.shape.columns else Shape(shape.kind, shown)
@@ -120,10 +123,13 @@ def _known(cursors: dict[str, OpenCursor], name: str) -> OpenCursor:
     return found
 
 
+def _has_row(txn: Transaction, table: str, key: Any) -> bool:
+    return any(txn.get(txn.table(one.name), key) for one in leaves_of(txn.dictionary, txn.dictionary.tables[table]))
+
+
 def _has_left(cursor: OpenCursor, txn: Transaction, table: str, key: Any) -> bool:
     """Whether the cursor's row has got another key."""
-    stores = (txn.table(one.name) for one in leaves_of(txn.dictionary, txn.dictionary.tables[table]))
-    if cursor.key_changed_at == cursor.position and not any(txn.get(store, key) for store in stores):
+    if cursor.key_changed_at == cursor.position and not _has_row(txn, table, key):
         return True  # Origins do not tell apart the rows that the transaction has inserted.
     return cursor.key_changes is not None and cursor.key_changes.has_changed(txn, table, key)
 
@@ -155,9 +161,10 @@ def current_key(
             return (None,) * len(key)
         holder = found[0]
         stored = _key_in(row, cursor.keys[holder.id], holder)
-    if _is_gone(cursor, txn, holder, stored if stored[1:] else stored[0]):
+    row_key = stored if stored[1:] else stored[0]
+    if _is_gone(cursor, txn, holder, row_key):
         return (None,) * len(key)
-    if changes_key:
+    if changes_key and holder.key_positions and _has_row(txn, holder.name, row_key):  # It may be in another partition.
         cursor.key_changed_at = cursor.position
     return key
 

@@ -112,7 +112,9 @@ class Pipeline:
             if not outer:
                 running.started = 0.0
 
-    def open_query(self, sql: str, parameters: Parameters, *, scrolls: bool = False) -> Answer:
+    def open_query(
+        self, sql: str, parameters: Parameters, planned: PlannedStatement | None = None, *, scrolls: bool = False
+    ) -> Answer:
         """Like `run`, for a cursor. In a transaction block, a query with effects or settings computes no row yet."""
         outer, self.streams.demand = self.streams.demand, None if self._block.autocommitting else 0
         was_enabled = self.streams.is_enabled
@@ -120,7 +122,7 @@ class Pipeline:
         self.streams.is_enabled = not self._block.modes.replays or (was_enabled and not scrolls)
         self.streams.follows_settings = not self._block.autocommitting
         try:
-            return self.run(sql, parameters)
+            return self.run(sql, parameters, planned)
         finally:
             self.streams.follows_settings = False
             self.streams.demand, self.streams.is_enabled = outer, was_enabled

@@ -60,6 +60,7 @@ class NestedPlan:
         self._cache: StatementCache | None = None
         self._bound: Bound | None = None
         self._keyed: tuple[PlannedStatement, KeyedQuery] | None = None
+        self._without_keys: NestedPlan | None = None
         self._is_repeated, self._is_dynamic, self.short_results = False, is_dynamic, 0
         self.plan()
 
@@ -80,8 +81,7 @@ class NestedPlan:
         if self._read_only and (planned.changes_rows or planned.writes and planned.is_call):
             what = "SELECT FOR UPDATE" if planned.shape.kind == "SELECT" else planned.shape.kind
             raise NotSupportedError(f"{what} is not allowed in a non-volatile function")
-        if plans.authorization.identity is not None:
-            plans.authorization.authorize(planned)
+        self._authorize(planned)
         statement = planned.statement
         columns = None if statement.columns is None else tuple((one.name, one.type) for one in statement.columns)
         self._only_inserts = planned.only_inserts
@@ -91,6 +91,10 @@ class NestedPlan:
         self.record = record_shape(statement.columns or ())
         self.planned, self.tag, self._bound, self._cache = planned, planned.shape.kind, bound, cache
         return planned
+
+    def _authorize(self, planned: PlannedStatement) -> None:
+        if (authorization := self._plans.authorization).identity is not None:
+            authorization.authorize(planned if self._without_keys is None else self._without_keys.plan())
 
     def _prepare(self, cache: StatementCache) -> tuple[Bound, tuple[Variable, ...]]:
         if first_keywords(self.sql, 1) == ("DO",):
@@ -125,8 +129,9 @@ class NestedPlan:
         return self._keyed[1]
 
     def _for_text(self, sql: str) -> "NestedPlan | None":
+        self._keyed = None
         other = copy(self)
-        other.sql, other._bound, other._keyed = sql, None, None
+        other.sql, other._bound, other._without_keys = sql, None, copy(self)  # The copy avoids a reference cycle.
         try:
             other.plan()
         except ProgrammingError:
@@ -198,8 +203,8 @@ class NestedPlan:
         while True:
             if planned.dictionary is not plans.catalog.dictionary or self._cache is not plans.statements or txn.catalog:
                 planned = self.plan()
-                if planned.changes_rows and txn.catalog and plans.authorization.identity is not None:
-                    plans.authorization.authorize(planned)
+                if planned.changes_rows and txn.catalog:
+                    self._authorize(planned)
             if planned.changes_rows and txn.former is None and (txn.is_read_only or not txn.by_table):
                 self._session.check_may_run(planned)
             if locks.waits:

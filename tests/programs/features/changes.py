@@ -15,7 +15,7 @@ def _columns(g, table):
     return columns
 
 
-def _assignments(g, table, prefix=""):
+def assignments(g, table, prefix=""):
     def assignment(column):
         if column.type in values.NUMBERS and not column.references and (column.is_unique or g.chance(0.5)):
             return f"{column} = {prefix}{column} + {5000 if column.is_unique and not column.is_partition_key else 1}"
@@ -71,7 +71,7 @@ def copy(g, table=None):
 @feature(14)
 def update(g):
     table = g.table("rpv" if g.chance(0.2) else "rp", partitions=g.chance(0.2))
-    return f"UPDATE {table} SET {_assignments(g, table)}{g.where(table, 0.6)}{_returning(g)}"
+    return f"UPDATE {table} SET {assignments(g, table)}{g.where(table, 0.6)}{_returning(g)}"
 
 
 @feature(4)
@@ -98,7 +98,7 @@ def upsert(g):
         else g.value(column)
         for column in table.writable
     ]
-    action = g.choice(["DO NOTHING", *[f"ON CONSTRAINT {key} DO UPDATE SET {_assignments(g, table, 'excluded.')}"] * 3])
+    action = g.choice(["DO NOTHING", *[f"ON CONSTRAINT {key} DO UPDATE SET {assignments(g, table, 'excluded.')}"] * 3])
     return f"INSERT INTO {table} ({listed(table.writable)}) VALUES ({listed(row)}) ON CONFLICT {action}{_returning(g)}"
 
 
@@ -109,7 +109,7 @@ def merge(g):
     return (
         f"MERGE INTO {table} t USING (VALUES ({g.constant(key)}::{key.type})) s (k) ON t.{key} {g.choice('=<>')} s.k"
         + g.maybe(f" WHEN MATCHED AND {g.condition(table, 't.')} THEN DELETE")
-        + f" WHEN MATCHED THEN UPDATE SET {_assignments(g, table, 't.')}"
+        + f" WHEN MATCHED THEN UPDATE SET {assignments(g, table, 't.')}"
         + f" WHEN NOT MATCHED THEN INSERT ({listed(columns)}) VALUES ({listed(map(g.value, columns))})"
     )
 

@@ -1,7 +1,7 @@
 """Partitioned tables."""
 
 from ..generator import feature, listed
-from .changes import copy
+from .changes import assignments, copy
 from .tables import column_definition, has_room
 
 BOUNDS = {
@@ -54,3 +54,18 @@ def detach_partition(g):
 def select_partitions(g):
     table = g.table("p")
     return f"SELECT tableoid::regclass, * FROM {table}{g.where(table)}"
+
+
+@feature(2, in_transaction=True)
+def change_through_cursor(g):
+    """The cursor may read a parent of the changed table. Rows that sort as equal are interchangeable."""
+    table, name = g.table("p" if g.chance(0.7) else "rp", partitions=True), g.name("k")
+    targets = [table, table, *(each for each in g.relations() if each.parent == table.name)]
+    query = f'SELECT {g.column(table)} FROM {table} r{g.where(table, 0.3)} ORDER BY r::text COLLATE "C"'
+    yield f"DECLARE {name} CURSOR FOR {query} FOR UPDATE"
+    for _ in range(g.randint(1, 3)):
+        yield f"FETCH {name}"
+        target = g.choice(targets)
+        change = f"DELETE FROM {target}" if g.chance(0.3) else f"UPDATE {target} SET {assignments(g, target)}"
+        yield f"{change} WHERE CURRENT OF {name} RETURNING *"
+    yield f"CLOSE {name}"
