@@ -194,7 +194,7 @@ def _listen_or_notify(session: CommandSession, statement: Listen | Notify) -> An
 
 
 def _change_access(session: CommandSession, database: CommandDatabase, statement: AccessText) -> Answer:
-    change = parse_access(session, statement)
+    change = parse_access(session, database, statement)
     session.block.check_writable(change.tag)
     action = change.action
     if isinstance(action, ConfigureRole) and action.setting is not None:

@@ -5,6 +5,7 @@ Several nodes may do so, each with its own values for now() and random(). The en
 the log, so every later proposal fails certification.
 """
 
+import logging
 from dataclasses import replace
 from typing import Final
 
@@ -48,6 +49,7 @@ class ClusterSeed:
         self._command: bytes | None = None
         self._cluster_id = 0
         self._access = self._basic_access = level_3_access(seed.access)
+        self._has_warned = False
 
     def pending_command(self, engine: Engine, cluster_id: int = 0) -> bytes | None:
         """The command that inserts the data, or None if `engine` is not at the start of a log with these definitions.
@@ -63,6 +65,13 @@ class ClusterSeed:
             self._command = None
         elif self._command is None and engine.dictionary.digest() == self._digest:
             self._command = self._make_command(engine)
+        # The level is known only once the node has a cluster.
+        if self._command and cluster_id and access != self.data.access and not self._has_warned:
+            self._has_warned = True
+            logging.getLogger("exdbsql.cluster").warning(
+                "the start-up schema's grants on columns and uses of predefined roles are skipped: "
+                "run them again after ALTER CLUSTER UPGRADE"
+            )
         return self._command
 
     def _make_command(self, engine: Engine) -> bytes:

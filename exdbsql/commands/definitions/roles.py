@@ -52,7 +52,7 @@ def hiding_passwords() -> Iterator[None]:
         raise
 
 
-def parse_access(session: CommandSession, statement: AccessText) -> AccessChange:
+def parse_access(session: CommandSession, database: CommandDatabase, statement: AccessText) -> AccessChange:
     """Parse a statement with the names and roles of a session."""
     text = statement.text
     with hiding_passwords():
@@ -65,8 +65,14 @@ def parse_access(session: CommandSession, statement: AccessText) -> AccessChange
         )
         change = at_time(None if in_startup_schema() else datetime.now(UTC), parser.statement)  # for VALID UNTIL
         reader.expect_end()
+    if database.replication is not None and not (session.engine.has_level_4() or _is_temporary(session, change)):
+        database.replication.read_mark()  # A node that is joining or lagging does not know the level yet.
     # Earlier releases skip what needs level 4, so a script that has it must neither fail nor activate that level.
     return replace(change, is_basic=not (session.engine.has_level_4() or _revokes(change.action)))
+
+
+def _is_temporary(session: CommandSession, change: AccessChange) -> bool:
+    return not split_by_sort(change) and for_temporary(change, session.permanent_dictionary) is not None
 
 
 def has_effect(session: CommandSession, database: CommandDatabase, change: AccessChange) -> bool:
@@ -81,7 +87,7 @@ def has_effect(session: CommandSession, database: CommandDatabase, change: Acces
                 _notice(session, f'WARNING: database "{name}" does not exist, skipping')
                 return False
     is_mixed = bool(split_by_sort(change))
-    is_temporary = not is_mixed and for_temporary(change, session.permanent_dictionary) is not None
+    is_temporary = _is_temporary(session, change)
     if database.replication is not None and not is_temporary:
         database.replication.read_mark()  # a REVOKE must see the GRANT that another node has committed
     before = session.dictionary if is_temporary or is_mixed else session.permanent_dictionary

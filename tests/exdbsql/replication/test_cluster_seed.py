@@ -5,6 +5,7 @@ import pytest
 import exdbsql as exdb
 from exdbsql.cluster.parameters import ModeMask
 from exdbsql.replication.cluster_seed import ClusterSeed
+from exdbsql.replication.replicator import Replication
 from waiting import eventually
 
 from ..real_nodes import nodes
@@ -102,3 +103,27 @@ def test_rows_may_be_older_than_constraints_that_are_not_valid(tmp_path):
         assert rows(cluster, 0) == rows(cluster, 1) == [(1, -5)]
         with pytest.raises(exdb.IntegrityError, match="foreign key"):
             rows(cluster, 1, "INSERT INTO t VALUES (2, 9) RETURNING n")
+
+
+GRANTS = "CREATE ROLE ann IN ROLE pg_monitor; GRANT SELECT (n) ON t TO ann;"
+GRANTED = "SELECT pg_has_role('ann', 'pg_monitor', 'USAGE'), has_column_privilege('ann', 't', 'n', 'SELECT')"
+
+
+@pytest.mark.parametrize("in_schema", [False, True])
+def test_a_new_cluster_applies_the_grants_of_level_4(tmp_path, caplog, in_schema):
+    with nodes(tmp_path, (1, 1), DDL + GRANTS * in_schema, start=False) as cluster:
+        cluster.start(0)
+        cluster.start(1)
+        with cluster.connect(0) as con:
+            for sql in [] if in_schema else GRANTS.split(";")[:-1]:  # The first precedes the election.
+                con.execute(sql)
+        cluster.ready()
+        assert rows(cluster, 0, GRANTED) == [(True, True)]
+    assert "ALTER CLUSTER UPGRADE" not in caplog.text
+
+
+def test_skipped_grants_are_reported_once(tmp_path, caplog, monkeypatch):
+    monkeypatch.setattr(Replication, "_has_level_4", lambda _: False)
+    with nodes(tmp_path, (1,), DDL + GRANTS) as cluster:
+        assert rows(cluster, 0, GRANTED) == [(False, False)]
+    assert caplog.text.count("ALTER CLUSTER UPGRADE") == 1
