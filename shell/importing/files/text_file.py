@@ -26,6 +26,7 @@ _EAST_ASIAN: Final = ("cp932", "gb18030", "cp949", "cp950", "euc_jp")
 _OTHER_ALPHABETS: Final = ("cp1251", "cp1253", "cp1255", "cp1256", "cp874", "koi8_r")  # no letter of a word is ASCII
 _OTHER_LATIN: Final = ("cp1250", "cp1254", "cp1257", "iso8859-2")
 _TIE: Final = 0.01  # a single word such as "naïve" gives a wrong encoding a lead of up to this confidence
+_CLEAR_LEAD: Final = 0.016  # a short list of Albanian names gives cp1257 nearly this lead
 
 
 def _mark_bytes(error: UnicodeError) -> tuple[str, int]:
@@ -133,19 +134,30 @@ def _guess_encoding(path: Path) -> str:
     valid_characters = len(text) - len(text.encode("ascii", "ignore"))
     if len(sample) - len(text.encode()) <= valid_characters:
         return "utf-8"
+    words = dict.fromkeys(word for word in re.findall(rb"[@-~\x80-\xff]{2,}", sample) if not word.isascii())
+    if not words:  # Single signs such as ½ show no language.
+        return "cp1252"
+    best, lead = _detect(sample)
+    rivals = [word for word in words if word.decode("cp1252", "replace") != word.decode(best, "replace")]
+    if best in _OTHER_LATIN and rivals:
+        accented = [word for word in rivals if max(word) >= ord("À")]  # not units such as m²
+        # Letters that both code pages share can cause the lead, so the words that differ must confirm it.
+        is_confirmed = lead > _CLEAR_LEAD and _detect(b" ".join(rivals))[1] > _TIE
+        if not is_confirmed and (lead > _TIE or len(accented) > 1):
+            western, other = (rivals[0].decode(name, "replace") for name in ("cp1252", best))
+            raise bad_file(path, f'"{western}" in cp1252 can also be "{other}" in {best}', "Set --encoding.")
+    return best if lead > _TIE else "cp1252"
+
+
+def _detect(sample: bytes) -> tuple[str, float]:
+    """The likeliest encoding, and the lead of its confidence over that of cp1252."""
     import chardet  # slow to import, and rarely needed
 
     candidates = _CODE_PAGES + _EAST_ASIAN + (_OTHER_ALPHABETS if re.search(rb"[\x80-\xff]{2}", sample) else ())
     found = chardet.detect_all(sample, ignore_threshold=True, include_encodings=candidates)
     scores = {codecs.lookup(guess["encoding"] or "utf-8").name: guess["confidence"] for guess in found}
     best = next(iter(scores))
-    if scores[best] - scores.get("cp1252", -1) > _TIE:
-        return best
-    words = dict.fromkeys(re.findall(r"[A-Za-zÀ-ÿ]+", sample.decode("cp1252", "replace")))
-    rivals = [(word, other) for word in words if (other := word.encode("cp1252").decode(best, "replace")) != word]
-    if len(rivals) > 1 and best in _OTHER_LATIN:
-        raise bad_file(path, f'"{rivals[0][0]}" in cp1252 can also be "{rivals[0][1]}" in {best}', "Set --encoding.")
-    return "cp1252"
+    return best, scores[best] - scores.get("cp1252", -1)
 
 
 def _non_ascii_lines(path: Path) -> bytes:
