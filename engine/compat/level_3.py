@@ -12,6 +12,7 @@ from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.access import PREDEFINED_ROLES, SUPERUSER, Access, Acl
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.dependencies import structural_terms
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import ACCESS_PARTS, changed_entries, parts_of
 from exdbsql.schema.model.stored_calls import trees
 from exdbsql.schema.model.stored_texts import texts_of
@@ -46,7 +47,8 @@ def level_4_forms(catalog: PrivateCatalog) -> list[str]:
         forms += [f"the role {name}" for name in roles if name in PREDEFINED_ROLES]
         forms += ["a privilege on a column" for term in terms if (part, term[0]) == ("objects", "column")]
         forms += [_PARTS[part]] if part in _PARTS else []
-        forms += [form for one in (texts_of(part, new) if new else ()) for form in _text_forms(one.text)]
+        for one in texts_of(part, new) if new else ():
+            forms += _text_forms(one.text, catalog.dictionary)
     return forms + _geometry(catalog)
 
 
@@ -78,30 +80,37 @@ def level_3_access(access: Access) -> Access:
     return replace(access, roles=roles, defaults=defaults)
 
 
-def _text_forms(text: str) -> Iterator[str]:
+def _text_forms(text: str, dictionary: Dictionary) -> Iterator[str]:
     for node in (node for _, tree in trees(text) for node in walk(tree)):
         if isinstance(node, nodes.Call) and node.overload:
             yield f"an overload that would take over a stored call of {bare_name(node.name)}"
         elif isinstance(node, nodes.Call) and node.name.startswith(("pg_get_publication_tables", "pg_ls_")):
-            yield f"the function {node.name}"
+            if node.name not in dictionary.routines:
+                yield f"the function {node.name}"
         elif isinstance(node, nodes.SortKey) and node.using:
             yield f"ORDER BY ... USING {node.using}"
-        elif isinstance(node, nodes.ColumnRef) and node.parts[-1] in system_columns.NAMES and _has_catalog(text, node):
-            yield f"the column {node.parts[-1]} of a catalog"
+        elif isinstance(node, nodes.ColumnRef) and node.parts[-1] in system_columns.NAMES:
+            if _is_of_catalog(text, node, dictionary):
+                yield f"the column {node.parts[-1]} of a catalog"
         elif isinstance(node, nodes.Statement | nodes.Join):
             names = list(_table_names(node))
             if len(set(names)) < len(names):
                 yield "a definition that joins two relations of one name without an alias"
 
 
-def _has_catalog(text: str, column: nodes.ColumnRef) -> bool:
-    """Whether a text reads a catalog to which a column may belong."""
-    tables = (one for _, tree in trees(text) for one in walk(tree) if isinstance(one, nodes.TableRef))
-    for table in tables:
-        found = find_system_relation("pg_catalog", bare_name(table.parts[-1]))
-        if found and found.kind == "table" and column.parts[-2:-1] in ((), ((table.alias or found).name,)):
-            return True
-    return False
+def _is_of_catalog(text: str, column: nodes.ColumnRef, dictionary: Dictionary) -> bool:
+    """Whether a column may belong to a catalog of the text, and no table or system view there declares it."""
+    has_catalog = False
+    for table in (one for _, tree in trees(text) for one in walk(tree) if isinstance(one, nodes.TableRef)):
+        name = bare_name(table.parts[-1])
+        if column.parts[-2:-1] in ((), (table.alias.name if table.alias else name,)):
+            own, system = dictionary.tables.get(table.parts[-1]), find_system_relation("pg_catalog", name)
+            if any(
+                one.name == column.parts[-1] for one in (own.columns if own else system.attributes if system else ())
+            ):
+                return False
+            has_catalog |= system is not None and system.kind == "table"
+    return has_catalog
 
 
 def _table_names(node: nodes.Node) -> Iterator[str]:

@@ -26,6 +26,12 @@ NEWER = (
     "CREATE POLICY y ON t TO pg_monitor USING (true)",
     "CREATE VIEW listed AS SELECT relid FROM pg_get_publication_tables('p')",
 )
+NAMESAKES = (
+    "CREATE TABLE extent AS SELECT 1 AS xmin, 'now' AS seen",
+    "CREATE FUNCTION pg_ls_mine() RETURNS int RETURN 2",
+    "CREATE VIEW own AS SELECT DISTINCT xmin, pg_ls_mine() FROM extent, pg_am",
+    "CREATE VIEW horizons AS SELECT xmin FROM pg_replication_slots, pg_database",
+)
 GRANTS = "GRANT DELETE, UPDATE (n) ON t TO ann, pg_monitor", "GRANT pg_read_all_data TO ann"
 GRANTED = """SELECT has_table_privilege('ann', 't', 'DELETE'), has_column_privilege('ann', 't', 'n', 'UPDATE'),
     has_table_privilege('ann', 't', 'SELECT')"""
@@ -58,6 +64,11 @@ def test_they_are_refused_beside_the_release_and_work_after_the_upgrade(tmp_path
         run(0, "ALTER TABLE g ALTER b SET EXPRESSION AS (-a), ADD at timestamp DEFAULT 'now()'")
         assert run(2, "INSERT INTO g VALUES (2)", "SELECT sum(b), count(DISTINCT at) FROM g") == [(-3, 1)]
         assert run(0, *GRANTS, GRANTED) == run(2, GRANTED) == [(True, False, False)]
+        run(0, *NAMESAKES)
+        assert run(2, "TABLE horizons", "TABLE own") == [(1, 2)]
+        assert run(0, "ALTER TABLE extent ALTER seen TYPE time USING seen::time", "TABLE extent") == run(
+            2, "TABLE extent"
+        )
         cluster.upgrade(2)
         assert run(0, FULL, IDENTITY) == [("d",)]
         run(0, "ALTER CLUSTER UPGRADE", *NEWER, FULL, *GRANTS)

@@ -52,3 +52,11 @@ def test_uses(ours):
         "CREATE ROLE guest; SET ROLE guest; SELECT xmin FROM pg_authid": "42501",
     }.items():
         assert outcome(ours, query) == expected, query
+
+
+def test_they_hide_no_outer_column_or_variable(ours):
+    ours.execute("""CREATE TABLE extent AS SELECT 5 AS xmin, 6 AS cmax;
+        CREATE FUNCTION f(xmax int) RETURNS int LANGUAGE sql AS 'SELECT xmax FROM pg_am';
+        CREATE FUNCTION g(cmin int) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN max(cmin) FROM pg_am; END'""")
+    assert outcome(ours, "SELECT (SELECT xmin + cmax FROM pg_am LIMIT 1), f(1), g(2) FROM extent") == [(11, 1, 2)]
+    assert outcome(ours, "SELECT (SELECT a.cmax FROM pg_am a LIMIT 1) FROM extent") == [("0",)]

@@ -133,11 +133,19 @@ def _owner(scope: Scope, node: syntax.ColumnRef) -> Source | None:
         if level.has_column(name):
             break
         found = _having(level.sources, name)
+        if found and found[0].is_catalog and _is_declared(level, name):
+            continue
         if len(found) > 1:
             raise scope.context.error(node, f'column reference "{name}" is ambiguous', sqlstate.AMBIGUOUS_COLUMN)
         if found:
             return found[0]
     return None
+
+
+def _is_declared(scope: Scope, name: str) -> bool:
+    """Whether an outer column or a variable has the name. It hides a catalog's column, which release 0.3.0 lacks."""
+    variables = scope.context.variables
+    return any(level.has_column(name) for level in scope.outwards()) or bool(variables and variables.named((name,)))
 
 
 def _having(sources: list[Source], name: str) -> list[Source]:
