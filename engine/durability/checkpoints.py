@@ -90,7 +90,7 @@ class Checkpoints:
         self._rest: tuple[CheckpointFile, Generator[bytes, None, None]] | None = None
         self._writing = new_lock()
         self._written_for = self._quiet_calls = 0
-        self._put_off = 0
+        self._put_off = self._measurements = 0
         self._last_begun = self._last_valid = self._last_failed = 0  # The attempts are numbered.
         self._failure: Error | None = None
         self._awaited: list[int] = []
@@ -149,12 +149,15 @@ class Checkpoints:
             OperationalError: 53100, 58030, it has failed; 55000, none can begin.
         """
         wanted, active_at = self._last_begun + 1, monotonic()
+        fresh = self._measurements + 2  # The next measurement of the free space may have begun already.
         self._awaited.append(wanted)
         try:
             self._ticker.wake()
             with blocking():
                 while self._last_valid < wanted:
-                    has_failed = self._last_failed >= wanted or self._space.is_futile()
+                    has_failed = self._last_failed >= wanted or (
+                        self._measurements >= fresh and self._space.is_futile()
+                    )
                     if error := self._failure if has_failed else self._database.disk.failure:
                         raise OperationalError(f"the checkpoint has failed: {error.message}", sqlstate=error.sqlstate)
                     if self.is_under_way:
@@ -199,6 +202,7 @@ class Checkpoints:
         if self._database.disk.failure is not None:
             return False
         self._database.disk.reserve.measure()
+        self._measurements += 1
         with self._writing, suppress(DiskError):  # the disk may have just been closed
             if self._database.disk.is_open and not self.is_under_way:
                 self._schedule.tick()

@@ -149,6 +149,17 @@ def test_a_failed_checkpoint_leaves_nothing(small, free):
     assert stored(small / "db") == 11
 
 
+def test_a_requested_checkpoint_fails_until_space_is_back(small):
+    with filled(exdbsql.connect(small / "db")) as con:
+        (small / "db/ballast").unlink()
+        with full(small):
+            for _ in range(3):
+                with no_space(small):
+                    con.execute("CHECKPOINT")
+        con.execute("CHECKPOINT")
+    assert stored(small / "db") == 10
+
+
 def test_the_log_takes_the_space_of_an_unfinished_checkpoint(small, caplog):
     with filled(exdbsql.connect(small / "db")) as con:
         storage = con.session._database.storage

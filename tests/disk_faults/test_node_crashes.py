@@ -62,15 +62,6 @@ def raft_promises(disk):
         yield
 
 
-def checkpoint(cluster):
-    """Let node 0 write an incremental checkpoint."""
-    storage = cluster.databases[0].storage
-    number = storage._log._number
-    is_due = property(lambda one: one is storage._checkpoints and storage._log._number == number)
-    with patch.object(type(storage._checkpoints), "is_due", is_due):
-        eventually(lambda: storage._log._number > number)
-
-
 def lifetime(disk, root):
     """Founding, commits, a checkpoint, a staged SCATTER, a restart and the installation of a snapshot on node 0."""
     with disk, raft_promises(disk), cluster_in(root, THREE) as cluster:
@@ -79,7 +70,7 @@ def lifetime(disk, root):
             commit(con, number)
             disk.promise(commits={*range(number + 1)})
             if number == 0:
-                checkpoint(cluster)
+                con.execute("CHECKPOINT")
         con.execute("INSERT INTO x VALUES (?)", [OWN_ROW])
         disk.promise(own={OWN_ROW})
         cluster.databases[1].require_level(1, "a staged SCATTER")

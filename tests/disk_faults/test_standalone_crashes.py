@@ -96,6 +96,18 @@ def test_power_cut(tmp_path, checker):
 
 
 @pytest.mark.slow
+def test_a_requested_checkpoint_makes_asynchronous_commits_durable(tmp_path, checker):
+    with Recorder(tmp_path / "disk") as disk, opened(disk.root) as (con, _):
+        con.execute("SET synchronous_commit = off")
+        for number in range(2):
+            commit(con, number)
+            con.execute("CHECKPOINT")
+            acknowledge(disk, number)
+    checker.check(disk.points)
+    assert checker.states > 20
+
+
+@pytest.mark.slow
 def test_power_cut_with_rows_by_column(tmp_path, checker, monkeypatch):
     monkeypatch.setattr(column_batches, "FEWEST_ROWS", 1)
     checker.check(lifetime(tmp_path / "disk").points)
