@@ -24,7 +24,7 @@ from exdbsql.schema.changes.action_order import in_steps
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.changes.partition_statements import partition_steps
 from exdbsql.schema.changes.relabelling import relabelled
-from exdbsql.schema.model.ddl_actions import SetType
+from exdbsql.schema.model.ddl_actions import SetExpression, SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, RenameLabel
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded, expanded_column
@@ -61,6 +61,12 @@ def single_steps(before: Dictionary, statement: DdlStatement) -> Iterator[tuple[
 def type_changes(step: DdlStatement) -> list[SetType]:
     """The actions of a step that changes the types of columns. Any other step has none."""
     return [action for action in step.actions if isinstance(action, SetType)] if isinstance(step, AlterTable) else []
+
+
+def regenerated_columns(step: DdlStatement) -> set[str]:
+    """The columns for which a step has SET EXPRESSION."""
+    actions = step.actions if isinstance(step, AlterTable) else ()
+    return {action.name for action in actions if isinstance(action, SetExpression)}
 
 
 @overridable
@@ -121,7 +127,7 @@ def check_now(
         return
     added = _unvalidated_domain_checks(old, new) if isinstance(step, AlterTable) else []
     old, new = expanded(old), expanded(new)
-    retyped = {action.name for action in type_changes(step)}
+    retyped = {action.name for action in type_changes(step)} | regenerated_columns(step)
     added += [
         check
         for check in new.checks

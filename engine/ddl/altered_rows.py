@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 from exdbsql.engine.ddl.alterations import (
     first_values,
     has_changed_fields,
+    regenerated_columns,
     row_change,
     type_changes,
     validating,
@@ -62,7 +63,6 @@ from exdbsql.schema.changes.composite_changes import drops_attributes
 from exdbsql.schema.changes.relabelling import key_relabelling
 from exdbsql.schema.errors import DataError, DdlNotSupportedError, IntegrityError
 from exdbsql.schema.memory.gc_untracking import untrack_each, untrack_nested
-from exdbsql.schema.model.ddl_actions import SetExpression
 from exdbsql.schema.model.ddl_statements import (
     AlterTable,
     AlterType,
@@ -135,7 +135,7 @@ class Action:
             return set()
         changes = type_changes(self.statement)
         retyped = {one.name for one in changes if one.using or one.type != self.old.column(one.name).type}
-        retyped |= {one.name for one in self.statement.actions if isinstance(one, SetExpression)}
+        retyped |= regenerated_columns(self.statement)
         rekeyed = {
             one.name for one in changes if self.new.column(one.name).key_rule != self.old.column(one.name).key_rule
         }

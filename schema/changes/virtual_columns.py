@@ -1,6 +1,7 @@
 """PostgreSQL's restrictions on virtual generated columns.
 
 Rows hold the values of such a column like those of a stored one. Its expression is immutable, so a query cannot tell.
+The catalogs call it stored, because the tools for PostgreSQL 15 take any other expression for a default.
 """
 
 from collections.abc import Iterator

@@ -353,7 +353,7 @@ def _describe_relation(context: Context, kind: _Kind, name: str, listed: Result)
 def _default(expression: str | None, identity: str, generated: str) -> str:
     if identity:
         return f"generated {'always' if identity == 'a' else 'by default'} as identity"
-    return f"generated always as ({expression}){' stored' * (generated == 's')}" if generated else expression or ""
+    return f"generated always as ({expression}) stored" if generated else expression or ""
 
 
 def _below_view(context: Context, name: str) -> list[str]:

@@ -131,7 +131,7 @@ def pg_attribute(source: CatalogSource) -> Rows:
                 attalign=t["typalign"], attstorage=t["typstorage"], attcompression="", attacl=lists.get(column.name),
                 attnotnull=is_required(source.tables.get(name), column),
                 atthasdef=bool(column.default or column.generated), attidentity=_IDENTITIES[column.identity],
-                attgenerated=column.generation_kind[:1], attislocal=not is_partition, attinhcount=int(is_partition),
+                attgenerated="s" if column.generated else "", attislocal=not is_partition, attinhcount=int(is_partition),
                 attcollation=collation_oid(source, column.collation) if column.collation else t["typcollation"],
             )  # fmt: skip
 
