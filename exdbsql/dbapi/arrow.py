@@ -14,6 +14,7 @@ from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.enum_value import EnumValue
 from exdbsql.schema.values.infinity import any_infinite
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.record import Record
@@ -99,10 +100,12 @@ def to_array(values: Sequence[Any], field: Any, column: ColumnInfo) -> Any:
         raise _unfit(field.name, error.message if isinstance(error, DataError) else str(error)) from error
 
 
-def _typed_for_arrow(values: Iterable[Any], name: str) -> list[Any]:
+def _typed_for_arrow(values: Sequence[Any], name: str) -> list[Any]:
     """The values may be stored ones, or those that the cursor returns."""
     if name.endswith("[]"):
         return _each(lambda array: _typed_for_arrow(array, name.removesuffix("[]")), values)
+    if any(isinstance(value, Record | EnumValue) for value in values):  # A user's type has the name, such as box.
+        return _each(value_to_text, values)
     form, coerce = TYPES.by_name[name].arrow, SqlType(name).coerce
     try:
         return _each(form.convert if form else lambda value: str(coerce(value)), values)

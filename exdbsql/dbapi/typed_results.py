@@ -17,20 +17,25 @@ def to_python(value: TypedValue) -> Any:
 
 
 def loaded(answer: Answer, load: ValueLoader) -> Answer:
-    """The answer with the values of `Shape.typed_positions` converted. Arrays of such values become lists."""
-    shape, rows, count, more = answer
+    """The answer with the values of `Shape.typed_positions` converted. Arrays of such values become lists.
 
-    def convert(value: Any) -> Any:
+    A ``box[]`` stays an `Array`, because a client cannot tell it from an array of the user's type of that name.
+    """
+    shape, rows, count, more = answer
+    columns = shape.columns or ()
+    containers = [(at, Array if columns[at].type_name == "box[]" else list) for at in shape.typed_positions]
+
+    def convert(value: Any, container: Callable[[list[Any]], Any]) -> Any:
         if isinstance(value, TypedValue):
             return load(value)
         if type(value) is NamedOid:
             return str(value)
-        return list(map(convert, value)) if type(value) is Array else value
+        return container([convert(one, container) for one in value]) if type(value) is Array else value
 
     def convert_row(row: Row) -> Row:
         values = list(row)
-        for position in shape.typed_positions:
-            values[position] = convert(values[position])
+        for position, container in containers:
+            values[position] = convert(values[position], container)
         return tuple(values)
 
     def convert_page(page: list[Row] | None) -> list[Row] | None:

@@ -44,3 +44,24 @@ def test_an_index_finds_what_a_scan_finds(kind, storage, tmp_path):
 def test_what_is_missing_is_named(con, sql, named):
     with pytest.raises(exdbsql.NotSupportedError, match=named):
         con.execute(sql)
+
+
+def test_the_operators_leave_untyped_operands_to_those_of_a_user(con):
+    con.execute("CREATE FUNCTION f(int, int) RETURNS int RETURN 7")
+    con.execute("CREATE OPERATOR ## (LEFTARG = int, RIGHTARG = int, FUNCTION = f)")
+    assert con.execute("SELECT '1' ## '2', point '3,3' ## box '0,0,1,1'").fetchall() == [(7, "(1,1)")]
+
+
+@pytest.mark.parametrize(("kind", "text"), [("(a int, b int, c int, d int)", "(1,2,3,4)"), ("ENUM ('small')", "small")])
+def test_arrow_tells_a_box_from_a_type_of_that_name(con, kind, text):
+    pytest.importorskip("pyarrow")
+    con.execute(f"CREATE TYPE box AS {kind}")
+    for name, value in (("box", text), ("pg_catalog.box", "(3,4),(1,2)")):
+        cursor = con.execute(f"SELECT v, ARRAY[v] AS vs FROM (SELECT '{value}'::{name} AS v) s")
+        assert cursor.fetch_arrow_table().to_pylist() == [{"v": value, "vs": [value]}]
+
+
+def test_an_array_of_either_box_is_an_array(con):
+    con.execute("CREATE TYPE box AS ENUM ('small')")
+    row = con.execute("SELECT '{small}'::box[], '{}'::box[], '{{0,0,1,1}}'::pg_catalog.box[]").fetchone()
+    assert [list(map(str, array.flat())) for array in row] == [["small"], [], ["(1,1),(0,0)"]]

@@ -81,7 +81,8 @@ def _candidate(names: Names, routine: Routine, rank: int) -> Candidate:
 
 def _built_in_candidates(names: Names, parts: Sequence[str], types: overloads.Types) -> Iterator[Candidate]:
     *_, qualifier, symbol = None, *parts
-    for folder in dict.fromkeys([None, *listing("operators", symbol), *map(folder_of, types)]):
+    listed = (one for one in listing("operators", symbol) if not one.needs_typed_operand)
+    for folder in dict.fromkeys([None, *listed, *map(folder_of, types)]):
         schema = names.extensions.get(folder.name) if folder and folder.version else "pg_catalog"
         if schema is not None and qualifier in (None, schema):
             rank = names.searched.index(schema) + 0.5 if schema in names.searched else -1

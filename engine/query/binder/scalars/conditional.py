@@ -91,13 +91,16 @@ def nullif(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     left, right = map(binder.bind, node.args)
     if left.type is not None and left.type.is_numeric and right.type is None:
         right = operators.resolved(binder.context, node, right, left.type, OPERAND)  # its type affects the result's
-    elif left.type is None and right.type is not None and right.type.is_numeric:
+    elif left.type is None and right.type is not None and (right.type.is_numeric or right.type.is_geometric):
         left = operators.resolved(binder.context, node, left, right.type, OPERAND)
 
     def case_of(operand: Expr) -> Expr:
         equal = operators.comparison(binder.context, node, "==", operand, right)
-        assert isinstance(equal, Compare)
-        result = equal.left if operand.type is None else as_left_operand(operand, right.type)
+        if operand.type is None:
+            assert isinstance(equal, Compare)
+            result = equal.left
+        else:
+            result = as_left_operand(operand, right.type)
         return Case(result.type, True, ((equal, null(result.type)),), result)
 
     return case_of(left) if left.type is None else evaluated_once(left, case_of)
