@@ -193,7 +193,7 @@ class CommandSession(Protocol):
     ) -> Answer:
         """Like `run`, for a cursor. In a transaction block, a query with effects or settings computes no row yet.
 
-        `planned` runs without a check of privileges, unless DDL has outdated it.
+        `planned` runs without a check of privileges. If DDL has outdated it, this raises DefinitionsChanged.
         """
 
     def notice(self, text: str, level: str = "") -> None:

@@ -16,6 +16,7 @@ from typing import Any
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.cursor_keys import KeyedQuery, KeyPositions, keyed_query
 from exdbsql.commands.open_cursor import OpenCursor
+from exdbsql.commands.planning.statement_cache import DefinitionsChanged
 from exdbsql.commands.result_rows import FilePages, ResultRows
 from exdbsql.commands.syntax.cursor_syntax import (
     ALL,
@@ -76,9 +77,11 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
     if not block.autocommitting:
         plan = partial(session.try_plan, parameters=statement.parameters)
         query = keyed_query(statement.query, planned.shape, session.names, plan, in_routine=False)
-    authorized = query.plan if query.plan and query.plan.dictionary is planned.dictionary else None
+    if query.plan is not None and query.plan.dictionary is not planned.dictionary:
+        raise DefinitionsChanged
+    # The privileges and the positions of the keys hold only for this plan, so DDL makes DECLARE start again.
     shape, first, _, more = session.open_query(
-        query.sql, statement.parameters, authorized, scrolls=bool(statement.scroll)
+        query.sql, statement.parameters, query.plan or (planned if query.keys else None), scrolls=bool(statement.scroll)
     )
     if query.plan is not None and shape.columns:
         shown = shape.columns[: len(planned.shape.columns or ())]

@@ -76,8 +76,13 @@ class Pipeline:
         self._functions = self._database.statements.user_functions
         self._in_cluster = self._database.replication is not None
 
-    def run(self, sql: str, parameters: Parameters = None, planned: PlannedStatement | None = None) -> Answer:
-        """Run one statement. `planned` is its authorized plan, if the caller has just looked that up."""
+    def run(
+        self, sql: str, parameters: Parameters = None, planned: PlannedStatement | None = None, replans: bool = True
+    ) -> Answer:
+        """Run one statement. `planned` is its authorized plan, if the caller has just looked that up.
+
+        Without `replans`, an outdated plan raises DefinitionsChanged.
+        """
         running, timer = self._running, self._timer
         if running.thread or in_callbacks:
             if self._guard.is_reentered:
@@ -90,6 +95,8 @@ class Pipeline:
             if self._consistency.catches_up and sql not in self._controls:
                 self._consistency.before_planning(sql)
             if planned is None or planned.dictionary is not self._plans.catalog.dictionary:
+                if not replans:
+                    raise DefinitionsChanged
                 if not isinstance(found := self._plan_or_run_utility(sql, parameters), PlannedStatement):
                     return found
                 planned = found
@@ -107,6 +114,8 @@ class Pipeline:
                     raise
             finally:
                 running.thread = running.at_rest
+            if not replans:
+                raise DefinitionsChanged
             return self.run(sql, parameters)  # DDL has outdated the plan.
         finally:
             if not outer:
@@ -122,7 +131,7 @@ class Pipeline:
         self.streams.is_enabled = not self._block.modes.replays or (was_enabled and not scrolls)
         self.streams.follows_settings = not self._block.autocommitting
         try:
-            return self.run(sql, parameters, planned)
+            return self.run(sql, parameters, planned, replans=planned is None)
         finally:
             self.streams.follows_settings = False
             self.streams.demand, self.streams.is_enabled = outer, was_enabled

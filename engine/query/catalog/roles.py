@@ -1,7 +1,7 @@
 """Builds the catalog relations and columns that show roles and privileges."""
 
-from collections.abc import Iterable
-from itertools import groupby
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import groupby, product
 from typing import Any, Final
 
 from exdbsql.engine.query.catalog import oids
@@ -76,7 +76,18 @@ def _items(grants: Iterable[Grant]) -> Array:
     for grant in sorted(ordered, key=lambda g: (g.grantee, g.privilege) != (PUBLIC, "EXECUTE")):
         pair = "" if grant.grantee == PUBLIC else grant.grantee, grant.grantor
         privileges.setdefault(pair, {})[grant.privilege] = grant.grantable
-    return array(str(AclItem(*pair, granted)) for pair, granted in privileges.items())
+    return array(str(AclItem(*pair, privileges[pair])) for pair in _options_first(privileges))
+
+
+def _options_first(privileges: Mapping[tuple[str, str], Mapping[str, bool]]) -> Iterator[tuple[str, str]]:
+    """Each pair of a grantee and a grantor, after those with the options that it uses. pg_dump keeps this order."""
+    options = {pair: {(pair[0], one) for one in granted if granted[one]} for pair, granted in privileges.items()}
+    awaited, rest = set[tuple[str, str]]().union(*options.values()), list(privileges)
+    while rest:
+        ready = (pair for pair in rest if pair[0] == pair[1] or awaited.isdisjoint(product(pair[1:], privileges[pair])))
+        rest.remove(pair := next(ready, rest[0]))
+        awaited -= options[pair]
+        yield pair
 
 
 def _config(role: Role) -> Array | None:

@@ -56,7 +56,8 @@ def find_layout(file: TextFile, options: Options) -> Layout:
     quotes = options.quotes or _find_quotes(file, delimiter, notes)
     records = (record for block in RecordReader(file, delimiter, quotes).blocks() for record in block.records)
     if not (rows := filled_rows(records)):
-        raise EmptyFile(f"{file.path}: the file is empty")
+        skipped_all = f"the file has no rows after the {file.skipped_lines} skipped lines"
+        raise EmptyFile(f"{file.path}: {skipped_all if file.skipped_lines else 'the file is empty'}")
     names, skipped, guesses = find_header(rows, file.skipped_lines, options)
     body = [row for at, row in rows.items() if at >= skipped and not row[0].startswith(comment)]
     width = max((at for at, name in enumerate(names, 1) if name), default=0)

@@ -1,10 +1,12 @@
 """WHERE CURRENT OF finds its row by key, and must not take another row for it."""
 
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import pytest
 
 import exdbsql
+from waiting import eventually
 
 
 def test_a_row_that_took_the_key_is_left_alone():
@@ -38,3 +40,27 @@ def test_a_key_that_another_session_has_reused_is_left_alone(tmp_path, rest):
         con.execute("FETCH c")
         with pytest.raises(exdbsql.NotSupportedError, match="primary key"):
             con.execute("DELETE FROM t WHERE CURRENT OF c")
+
+
+@pytest.mark.parametrize("output", ["*", "n"])
+def test_a_cursor_that_has_waited_for_ddl_finds_its_key_and_needs_no_privilege_on_it(tmp_path, output):
+    with closing(exdbsql.connect(str(tmp_path))) as con, closing(exdbsql.connect(str(tmp_path))) as other:
+        for one in (con, other):
+            one.autocommit = True
+            one.execute("SET row_locks = wait")
+        con.execute("CREATE TABLE t (gone int, id int PRIMARY KEY, n int)")
+        con.execute("INSERT INTO t VALUES (0, 1, 2), (0, 2, 1)")
+        con.execute("CREATE ROLE app")
+        con.execute(f"GRANT DELETE, SELECT {'(n)' if output == 'n' else ''} ON t TO app")
+        con.execute("SET ROLE app")
+        con.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+        other.execute("BEGIN")
+        other.execute("LOCK t")
+        other.execute("ALTER TABLE t DROP gone")
+        with ThreadPoolExecutor() as pool:
+            declared = pool.submit(con.execute, f"DECLARE c CURSOR FOR SELECT {output} FROM t WHERE n = 2")
+            eventually(lambda: other.execute("SELECT 1 FROM pg_locks WHERE NOT granted").fetchall())
+            other.execute("COMMIT")
+            declared.result()
+        con.execute("FETCH c")
+        assert con.execute("DELETE FROM t WHERE CURRENT OF c RETURNING n").fetchall() == [(2,)]

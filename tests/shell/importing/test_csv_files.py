@@ -136,6 +136,7 @@ def test_a_guessed_encoding_is_reported(load, encoding, text):
         ("a\nAhuachapán\nCabañas\nCuscatlán\nMorazán\nLa Unión\nUsulután\n".encode("cp1252"), {}, "can also be"),
         ("a\nx,\ny\nz\n", {}, "line 2.*found 2"),
         ("\n", {}, "the file is empty"),
+        ("a\n1\n", {"skip_lines": 9}, "no rows after the 9 skipped lines"),
         (b"\x1f\x8b\x08", {}, "cannot read the file"),
         (b"PK\x03\x04", {"name": "a.xlsx"}, "workbook.*as CSV"),
     ],
