@@ -216,6 +216,9 @@ class ExpressionBinder:
         left, right = self.bind(node.left), self.bind(node.right)
         if node.is_symbol and (found := distances.distance(self.context, node, left, right)):
             return found
+        for value, other in ((left, node.right), (right, node.left)):  # A bare NULL needs no equality.
+            if isinstance(other, syntax.Null) and value.type is not None and not value.type.has_order:
+                return IsNull(BOOLEAN, False, value, not node.negated)
         left, right = operators.comparable(self.context, node, "=", left, right)
         return IsDistinct(BOOLEAN, False, left, right, node.negated)
 
