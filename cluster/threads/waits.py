@@ -45,4 +45,4 @@ class Wait:
 
 def cancelled() -> OperationalError:
     """The error of a cancelled call."""
-    return OperationalError("the statement was cancelled", sqlstate=QUERY_CANCELED)
+    return OperationalError("canceling statement due to user request", sqlstate=QUERY_CANCELED)

@@ -32,7 +32,7 @@ _thread_id: Final[Callable[[], int]] = unpatched("_thread", "get_ident")
 class StatementCancelled(BaseException):
     """Raised at a yield point and caught by the session. ``except Exception`` does not catch it."""
 
-    message: ClassVar[str] = "the statement was cancelled"
+    message: ClassVar[str] = "canceling statement due to user request"
     sqlstate: ClassVar[str] = QUERY_CANCELED
     hint: ClassVar[str | None] = None
 
@@ -45,7 +45,7 @@ class StatementCancelled(BaseException):
 class StatementTimedOut(StatementCancelled):
     """The statement ran longer than `statement_timeout`."""
 
-    message = "the statement was cancelled because it ran longer than statement_timeout"
+    message = "canceling statement due to statement timeout"
 
 
 class Cancellation:

@@ -193,4 +193,4 @@ def _run_and_finish(
 
 def not_begun() -> Error:
     """The error for a request that was cancelled before it began."""
-    return OperationalError("the statement was cancelled before it began", sqlstate=states.QUERY_CANCELED)
+    return OperationalError("canceling statement due to user request", sqlstate=states.QUERY_CANCELED)

@@ -287,5 +287,5 @@ def test_a_failed_concurrent_build_leaves_no_index(con):
 
 def test_no_handler_catches_a_timeout(con):
     con.execute("SET statement_timeout = 300")
-    with pytest.raises(exdbsql.OperationalError, match="statement_timeout"):
+    with pytest.raises(exdbsql.OperationalError, match="statement timeout"):
         con.execute("DO 'BEGIN PERFORM pg_sleep(60); EXCEPTION WHEN query_canceled THEN NULL; END'")

@@ -114,7 +114,7 @@ class FakeConnection:
         if not self._cancelled.wait(30):
             raise AssertionError("nobody has cancelled the statement")
         self._cancelled.clear()
-        raise OperationalError("the statement was cancelled", sqlstate=states.QUERY_CANCELED)
+        raise OperationalError("canceling statement due to user request", sqlstate=states.QUERY_CANCELED)
 
     def take_notices(self) -> list[str]:
         return []

@@ -270,7 +270,7 @@ def test_a_running_statement_is_not_idle(serve):
         client.sendall(b"".join(map(messages.encode, [messages.hello("test", None, None), *requests])))
         wire = WireSocket(client)
         *_, cancelled, terminated = (wire.take() for _ in range(6))
-    assert "statement_timeout" in cancelled[2][1]
+    assert "statement timeout" in cancelled[2][1]
     assert "idle-in-transaction" in terminated[1][1]
 
 

@@ -313,7 +313,7 @@ def test_one_cancel_stops_the_statement(service: SqlService, monkeypatch: pytest
     with pytest.raises(OperationalError) as caught:
         con.execute(f"SELECT count(*) FROM {series} WHERE sqrt(x * y + random()) > 5")
     assert caught.value.sqlstate == "57014"
-    assert "statement_timeout" not in str(caught.value)
+    assert "statement timeout" not in str(caught.value)
     con.rollback()
     assert con.execute("SELECT 1").fetchone() == (1,)
 

@@ -43,7 +43,7 @@ def con():
 def test_endless_statements_time_out(con, sql):
     con.execute("BEGIN")
     con.execute("SET LOCAL statement_timeout = 60")
-    with pytest.raises(exdbsql.OperationalError, match="statement_timeout"):
+    with pytest.raises(exdbsql.OperationalError, match="statement timeout"):
         con.execute(sql)
     con.execute("ROLLBACK")
 
@@ -66,7 +66,7 @@ def test_a_function_on_a_large_value_does_not_finish(con, expression, text):
     finished = []
     con.create_function("cancelling", ["text"], "text", lambda value: con.cancel() or value)
     con.create_function("finish", ["boolean"], "text", finished.append)
-    with pytest.raises(exdbsql.OperationalError, match="was cancelled"):
+    with pytest.raises(exdbsql.OperationalError, match="due to user request"):
         con.execute(f"SELECT finish({expression.format('cancelling(?)')} IS NULL)", (text,))
     assert not finished
 

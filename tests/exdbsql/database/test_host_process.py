@@ -175,7 +175,7 @@ def test_repeated_interrupts_leak_no_lock():
     thread.start()
     try:
         for _ in range(100):
-            with pytest.raises(exdbsql.OperationalError, match="cancelled"):
+            with pytest.raises(exdbsql.OperationalError, match="due to user request"):
                 while True:
                     con.execute(query, (5000,))
     finally:

@@ -21,7 +21,7 @@ STATEMENT = "SELECT setval('s', g) FROM generate_series(1, 100000) AS g"
 def _cancelled(con: Connection, times: int, done: list[int]) -> None:
     con.execute("SET statement_timeout = 3")
     for number in range(times):
-        with pytest.raises(exdbsql.OperationalError, match="statement_timeout"):
+        with pytest.raises(exdbsql.OperationalError, match="statement timeout"):
             con.execute(STATEMENT)
         done.append(number)
     con.execute("SET statement_timeout = 0")

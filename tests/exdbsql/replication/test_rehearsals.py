@@ -243,7 +243,7 @@ def test_statement_timeout(alone, gate, statement):
     before = alone.session.engine.dictionary
     alone.execute("SET statement_timeout = 50")
     gate.is_open.clear()
-    with pytest.raises(Error, match="statement_timeout") as caught:
+    with pytest.raises(Error, match="statement timeout") as caught:
         alone.execute(statement)
     assert caught.value.sqlstate == "57014"
     assert alone.session.engine.dictionary is before and nothing_is_left(alone)

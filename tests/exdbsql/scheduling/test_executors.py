@@ -102,7 +102,7 @@ def test_a_change_that_is_cancelled_on_its_way_to_the_pool_keeps_no_locks(run, m
         return offload(work, **options)
 
     monkeypatch.setattr(executor, "offload", cancel_and_offload)
-    with pytest.raises(exdbsql.OperationalError, match="cancelled before it began"):
+    with pytest.raises(exdbsql.OperationalError, match="due to user request"):
         run("DELETE FROM t WHERE id > 0")
     with executor._database.connect() as other:
         other.execute("SET row_locks = wait")

@@ -63,7 +63,7 @@ def test_statement_timeout(filled: Database, connect: Connect, query: Query, sql
     con = connect()
     con.execute("INSERT INTO scratch VALUES (-1, 'before')")
     con.execute("SET statement_timeout = '20ms'")
-    with pytest.raises(OperationalError, match="statement_timeout") as caught:
+    with pytest.raises(OperationalError, match="statement timeout") as caught:
         con.execute(sql)
     assert caught.value.sqlstate == "57014"
     check_intact(con, query)
@@ -82,7 +82,7 @@ def test_interrupt_from_another_thread(filled: Database, connect: Connect, query
     thread = threading.Thread(target=interrupt)
     thread.start()
     try:
-        with pytest.raises(OperationalError, match="cancelled") as caught:
+        with pytest.raises(OperationalError, match="due to user request") as caught:
             con.execute(sql)
     finally:
         stop.set()

@@ -56,7 +56,7 @@ def check_usable(con: Connection) -> None:
 @pytest.mark.parametrize("sql", SLOW.values(), ids=SLOW)
 def test_statement_timeout(con: Connection, sql: str) -> None:
     con.execute("SET statement_timeout = '20ms'")
-    with pytest.raises(OperationalError, match="statement_timeout") as caught:
+    with pytest.raises(OperationalError, match="statement timeout") as caught:
         con.execute(sql).fetchall()
     assert caught.value.sqlstate == "57014"
     check_usable(con)
@@ -78,7 +78,7 @@ def test_interrupt_while_another_thread_works(con: Connection, database: Databas
     thread = threading.Thread(target=work)
     thread.start()
     try:
-        with pytest.raises(OperationalError, match="cancelled") as caught:
+        with pytest.raises(OperationalError, match="due to user request") as caught:
             con.execute(SLOW["operator"])
     finally:
         answers.append("done")
@@ -229,7 +229,7 @@ def test_a_cancellation_kills_the_child(con, monkeypatch, without_attempts):
 
     monkeypatch.setattr(regular_expressions, "LONGEST_SEARCH_S", 1000)
     monkeypatch.setattr(subprocess, "Popen", Child)
-    with pytest.raises(OperationalError, match="cancelled"):
+    with pytest.raises(OperationalError, match="due to user request"):
         con.execute(SLOW["operator"])
     assert children[0].returncode < 0
     assert not search_process._queue

@@ -96,7 +96,7 @@ def test_ctrl_c_cancels_the_statement_and_not_the_shell(shell: Terminal) -> None
     shell.expect("HANG;")
     wait_until_it_runs(shell)
     shell.type("\x03")
-    shell.expect("ERROR 57014: the statement was cancelled")
+    shell.expect("ERROR 57014: canceling statement due to user request")
     shell.expect(PROMPT)
     shell.type("SELECT 1;\r")
     shell.expect("(1 row)")
