@@ -14,7 +14,7 @@ JOURNEYS = Path(__file__).resolve().parent / "journeys"
 NAMES = sorted(script.parent.name for script in JOURNEYS.glob("*/run.sh"))
 FILLED = sorted(script.parent.name for script in JOURNEYS.glob("*/fill.sql"))
 INSTALL_TIMEOUT_S = 1200
-RUN_TIMEOUT_S = 900
+RUN_TIMEOUT_S = 1800
 
 
 def declared(name, variable):

@@ -58,7 +58,7 @@ def main(server, script, folder):
     start_loopback()
     if server == "upgrade":
         return upgrade_after_journey(script, Path(folder))
-    settings = LOG_SETTINGS if server == "replay" else ()
+    settings = LOG_SETTINGS if server == "replay" else ("wal_level=logical",)
     with exdbsql(Path(folder)) if server == "exdbsql" else postgresql(settings) as (urls, pids):
         status = journey(script, folder, urls, pids)
         if status or server != "replay":
