@@ -2,6 +2,7 @@
 
 import struct
 from functools import partial
+from time import perf_counter
 from typing import Final
 
 from exdbsql.commands.definition_use import uses_definitions
@@ -45,8 +46,10 @@ class ExtendedProtocol:
         if not name:
             self.statement = None
         statement = self._parsed.get((sql, oids, output.encoding))
+        text = decode_text(sql, output.encoding) if statement is None else statement.text
+        session.timer.started, session.pipeline.last_query = perf_counter(), text  # for pg_stat_activity, if it waits
         if session.consistency.catches_up:
-            self._catch_up(decode_text(sql, output.encoding) if statement is None else statement.text)
+            self._catch_up(text)
         if statement is not None and statement.plan is not None:
             session.pipeline.lock_weakly(statement.plan.table_locks)  # the description must hold until it has run
         if statement is None or not statement.is_current(session):
@@ -98,6 +101,7 @@ class ExtendedProtocol:
             plan = statement.plan
             # The description must hold until the portal runs. A statement that runs at once takes its own locks.
             if plan is not None and (following != frontend.RUN or session.coordination.contested):
+                session.timer.started, session.pipeline.last_query = perf_counter(), statement.text
                 session.pipeline.lock_weakly(plan.table_locks)
             if name and (key := decode_text(name, output.encoding)) in session.block.cursors:
                 raise ProgrammingError(f'cursor "{key}" already exists', sqlstate=states.DUPLICATE_CURSOR)

@@ -43,6 +43,28 @@ def test_a_session_that_waits_in_lock_table_is_active(admin, client):
     waiter.execute("COMMIT")
 
 
+@pytest.mark.parametrize("earlier_runs", [0, 1, 7])  # psycopg prepares a statement after five.
+def test_a_statement_that_waits_for_a_table_is_the_session_s_query(admin, client, earlier_runs):
+    (holder, _), (waiter, pid) = client(), client()
+    query = f"SELECT v FROM w WHERE k = {'%s' if isinstance(waiter, psycopg.Connection) else '?'}"
+    for sql in ("SET row_locks = wait", "SET lock_timeout = '30s'"):
+        waiter.execute(sql)
+    for _ in range(earlier_runs):
+        waiter.execute(query, (1,))
+    waiter.execute("BEGIN")
+    (begun,) = activity(admin, pid, "query_start")
+    for sql in ("SET row_locks = wait", "BEGIN", "LOCK TABLE w"):
+        holder.execute(sql)
+    with ThreadPoolExecutor() as pool:
+        read = pool.submit(waiter.execute, query, (1,))
+        eventually(lambda: activity(admin, pid, "wait_event_type") == ("Lock",))
+        shown, start = activity(admin, pid, "query, query_start")
+        holder.execute("COMMIT")
+        read.result()
+    waiter.execute("COMMIT")
+    assert shown.startswith("SELECT v FROM w") and start != begun
+
+
 def test_ending_an_idle_transaction_frees_its_waiter(admin, client, database):
     (holder, holder_pid), (waiter, waiter_pid), (other, _) = client(), client(), client()
     for connection, key in ((holder, 1), (other, 2)):
