@@ -86,7 +86,7 @@ class Pipeline:
         running, timer = self._running, self._timer
         if running.thread or in_callbacks:
             if self._guard.is_reentered:
-                return self._run_reentered(sql, parameters)
+                return self._run_reentered(sql, parameters, None if replans else planned)
             self._guard.check_may_start()
         self.last_query, outer = sql, running.started
         try:
@@ -517,9 +517,11 @@ class Pipeline:
             return call(transaction, values)
         return self._guard.run_cancellable(call, transaction, values)
 
-    def _run_reentered(self, sql: str, parameters: Parameters) -> Answer:
+    def _run_reentered(self, sql: str, parameters: Parameters, authorized: PlannedStatement | None) -> Answer:
         """Run the statement of an EXECUTE or DECLARE in a routine."""
-        found = self._plans.prepare(sql, parameters)
+        if authorized is not None and authorized.dictionary is not self._plans.catalog.dictionary:
+            raise DefinitionsChanged
+        found = authorized or self._plans.prepare(sql, parameters)
         assert isinstance(found, PlannedStatement)
         planned, values = self._bind(operator.call, found, parameters)
         outcome = self.run_nested(self.enter_statement(replicated=planned.uses_replicated), planned, values)

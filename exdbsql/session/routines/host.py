@@ -365,8 +365,12 @@ class SessionHost:
                 f"cannot open {statement.tag} query as cursor", sqlstate=states.INVALID_CURSOR_DEFINITION
             )
         self.stack.use_block(txn)
-        keyed = statement.with_keys() if isinstance(statement, NestedPlan) else KeyedQuery("", {})
-        rows, query = self._open(txn, keyed.plan or statement, values, fetches_now=False)
+        keyed = statement.with_keys(values) if isinstance(statement, NestedPlan) else KeyedQuery("", {})
+        plan = keyed.plan or statement
+        columns = plan.columns
+        rows, query = self._open(txn, plan, values, fetches_now=False)
+        if keyed.keys and plan.columns != columns:  # Without table locks, DDL may have moved the keys.
+            raise ConflictError("a table was altered while a cursor was being opened on it")
         assert isinstance(statement, (NestedPlan, NestedUtility))
         if isinstance(rows, int):
             raise ProgrammingError(

@@ -118,8 +118,10 @@ class NestedPlan:
         """The kind and columns of the result."""
         return self.planned.shape
 
-    def with_keys(self) -> KeyedQuery:
+    def with_keys(self, values: tuple[Any, ...]) -> KeyedQuery:
         """The query for a cursor. Its plan takes the same values as this one."""
+        if self._locks.waits:  # DDL during a later wait would move the keys.
+            self._session.pipeline.lock_weakly(self.locks_for(values))
         planned = self.plan()
         if self._keyed is None or self._keyed[0] is not planned:
             self._keyed = (

@@ -43,7 +43,15 @@ def test_a_key_that_another_session_has_reused_is_left_alone(tmp_path, rest):
 
 
 @pytest.mark.parametrize("output", ["*", "n"])
-def test_a_cursor_that_has_waited_for_ddl_finds_its_key_and_needs_no_privilege_on_it(tmp_path, output):
+@pytest.mark.parametrize(
+    "opening",
+    [
+        "DECLARE c CURSOR FOR {}",
+        "DO $$ BEGIN EXECUTE 'DECLARE c CURSOR FOR {}'; END $$",
+        "DO $$ DECLARE c refcursor := 'c'; BEGIN OPEN c FOR {}; END $$",
+    ],
+)
+def test_a_cursor_that_has_waited_for_ddl_finds_its_key_and_needs_no_privilege_on_it(tmp_path, opening, output):
     with closing(exdbsql.connect(str(tmp_path))) as con, closing(exdbsql.connect(str(tmp_path))) as other:
         for one in (con, other):
             one.autocommit = True
@@ -58,7 +66,7 @@ def test_a_cursor_that_has_waited_for_ddl_finds_its_key_and_needs_no_privilege_o
         other.execute("LOCK t")
         other.execute("ALTER TABLE t DROP gone")
         with ThreadPoolExecutor() as pool:
-            declared = pool.submit(con.execute, f"DECLARE c CURSOR FOR SELECT {output} FROM t WHERE n = 2")
+            declared = pool.submit(con.execute, opening.format(f"SELECT {output} FROM t WHERE n = 2"))
             eventually(lambda: other.execute("SELECT 1 FROM pg_locks WHERE NOT granted").fetchall())
             other.execute("COMMIT")
             declared.result()
