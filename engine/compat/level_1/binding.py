@@ -261,6 +261,8 @@ def _array_of_common_type(_: AnyFunction, binder: ExpressionBinder, node: syntax
         casts.array_for(binder, e, target) if isinstance(e, syntax.Array) and e.elements else binder.bind(e)
         for e in node.elements
     ]
+    if any(map(relative_dates.is_relative_constant, elements)) and relative_dates.has_dates(target):
+        LEVEL_1.refuse("a relative date in an array")
     return structures.array_of_elements(binder, node, elements)
 
 
