@@ -30,7 +30,7 @@ Pair = tuple[float, float]
 
 
 def latest_release() -> str:
-    guide = (ROOT / "docs/upgrading.md").read_text(encoding="utf-8")
+    guide = (ROOT / "docs/reference/upgrading.md").read_text(encoding="utf-8")
     return str(re.findall(r"(?m)^\| [\d.]+ \| `([0-9a-f]+)`", guide)[-1])
 
 

@@ -1,4 +1,4 @@
-"""Runs the benchmarks of docs/performance.md, and rewrites that page's figures, its chart and the README's table.
+"""Runs the benchmarks of docs/reference/performance.md, and rewrites that page's figures, its chart and the README's table.
 
 The page is the only store of figures. A section that is not run, or whose peer is not installed, keeps its own. The
 summary is computed from the tables on the page.
@@ -20,7 +20,7 @@ from chart import Spread, draw
 from report import MEAN, SKIPPED, machine, ratio, row
 
 ROOT = Path(__file__).resolve().parent.parent
-PAGE, CHART, README = "docs/performance.md", "docs/performance.svg", "README.md"
+PAGE, CHART, README = "docs/reference/performance.md", "docs/reference/performance.svg", "README.md"
 SERIES = "One node", "Three nodes"
 
 

@@ -1,4 +1,4 @@
-"""Parameters of a cluster node, validated on construction. docs/configuration.md describes their effects.
+"""Parameters of a cluster node, validated on construction. docs/reference/configuration.md describes their effects.
 
 :class:`TcpParameters` is the validated form of the ``nwparams`` dictionary. A wrong type, an unknown key or a value out
 of range raises :class:`InvalidParameterError`, which names the parameter, the given value and the valid ones. TLS files

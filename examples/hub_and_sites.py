@@ -3,7 +3,7 @@
     python examples/hub_and_sites.py
 
 The nodes are processes on loopback, with their data in a temporary folder. The tables and schedules are in
-point_of_sale/. docs/sites.md explains the set-up.
+point_of_sale/. docs/guide/sites.md explains the set-up.
 """
 
 import secrets

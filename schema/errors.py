@@ -29,7 +29,7 @@ Every layer raises these classes. Applications import them from ``exdbsql``.
                     ├── DuplicateNodeIdError    910
                     └── DdlNotSupportedError    911
 
-The first two levels follow PEP 249. The numbers are the values of `Error.code` (docs/python-api.md).
+The first two levels follow PEP 249. The numbers are the values of `Error.code` (docs/reference/python-api.md).
 """
 
 import builtins
@@ -70,7 +70,7 @@ class Error(Exception):
     Attributes:
         message: one sentence that names the problem and the object.
         sqlstate: five characters, PostgreSQL's codes (see :mod:`exdbsql.schema.sqlstate`).
-        code: the numeric error code (docs/python-api.md), or 0 if the error has none.
+        code: the numeric error code (docs/reference/python-api.md), or 0 if the error has none.
         retryable: whether running the same transaction again may succeed.
         detail: further facts, such as the key or the ranks, or None.
         context: where in the data it was found (a line of COPY), or None.

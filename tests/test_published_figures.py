@@ -1,4 +1,4 @@
-"""benchmarks/publish.py derives the summary and the chart from the tables of docs/performance.md."""
+"""benchmarks/publish.py derives the summary and the chart from the tables of docs/reference/performance.md."""
 
 import importlib
 import re
@@ -19,7 +19,7 @@ def publish(monkeypatch):
 
 @pytest.fixture
 def copy(publish, tmp_path):
-    (tmp_path / "docs").mkdir()
+    (tmp_path / "docs" / "reference").mkdir(parents=True)
     for path in (publish.PAGE, publish.README):
         shutil.copy(ROOT / path, tmp_path / path)
     return tmp_path

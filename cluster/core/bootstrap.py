@@ -324,7 +324,7 @@ class Bootstrap:
         """The list before the change that was under way when all lost their memory, if there was one.
 
         All come to the same list, and so to the same founder, also those who never heard of that change
-        (docs/consensus.md).
+        (docs/internals/consensus.md).
         """
         newest = max((one for i, one in self._lists().items() if i in everyone), key=lambda one: one.place)
         return newest.members if newest.outgoing is None else newest.outgoing

@@ -1,4 +1,4 @@
-"""The states of a node's health. docs/faults.md describes them."""
+"""The states of a node's health. docs/reference/faults.md describes them."""
 
 from typing import Final
 

@@ -1,6 +1,6 @@
 """The consensus core: Raft with ranks, diskless recovery, joint membership and bootstrap. It performs no I/O.
 
-These modules implement the rules of docs/consensus.md:
+These modules implement the rules of docs/internals/consensus.md:
 
 - R5, committed-log preservation: follower.py
 - R6, diskless recovery: (a) recovery.py, (b) and (b') ballot.py and elections.py, (c) leader.py, (d) watermarks.py

@@ -1,7 +1,7 @@
 """Restores a safe term on a node that starts without its log (diskless recovery, R6 a).
 
 The node asks all others. Those that are not recovering answer with their term, their member list and the asker's
-incarnation. Answers are counted against the newest of these lists by term and index (docs/consensus.md). The marker's
+incarnation. Answers are counted against the newest of these lists by term and index (docs/internals/consensus.md). The marker's
 list only says which nodes to ask, because it may never have been committed. When the answers reach half of the total
 rank, the node adopts the highest term and counts as having voted in it. It is then `recovering` until the entry that a
 leader appends for this incarnation is committed locally.

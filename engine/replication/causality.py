@@ -1,4 +1,4 @@
-"""Tells from a node's knowledge which versions of a row it has seen (R10 in docs/consensus.md)."""
+"""Tells from a node's knowledge which versions of a row it has seen (R10 in docs/internals/consensus.md)."""
 
 from collections.abc import Callable
 from dataclasses import replace

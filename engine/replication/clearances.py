@@ -1,4 +1,4 @@
-"""Decides which tombstones of one table the other members do not need (R10 in docs/consensus.md).
+"""Decides which tombstones of one table the other members do not need (R10 in docs/internals/consensus.md).
 
 A member *clears* a tombstone in one of three ways:
 

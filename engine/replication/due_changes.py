@@ -1,4 +1,4 @@
-"""Asks for changes again, in a table where the newest change wins (R10 in docs/consensus.md).
+"""Asks for changes again, in a table where the newest change wins (R10 in docs/internals/consensus.md).
 
 A node keeps nothing of a row that it has evicted or that a filter excludes. If it has or gets an older version of that
 row, it must hear of the newer one again. A new dot would achieve that, but it would also beat later changes.

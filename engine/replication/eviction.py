@@ -1,4 +1,4 @@
-"""Removes rows of DISTRIBUTED tables from this node without leaving tombstones (R10 in docs/consensus.md).
+"""Removes rows of DISTRIBUTED tables from this node without leaving tombstones (R10 in docs/internals/consensus.md).
 
 A row goes if all of these hold:
 

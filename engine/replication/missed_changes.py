@@ -27,7 +27,7 @@ def evicted_unheard(source: int, theirs: Knowledge, ours: Knowledge) -> DotSet:
 
 
 def doubtful_dots(theirs: Knowledge, node_id: int, ours: Knowledge) -> DotSet:
-    """Return the dots that must not count as received unless the source ships them (R10 k in docs/consensus.md).
+    """Return the dots that must not count as received unless the source ships them (R10 k in docs/internals/consensus.md).
 
     The source also vouches for the earlier versions of rows that it no longer has. That is safe while the later version
     can still arrive. If this node wrote it and lacks it, a restore has lost it. Other changes may only be late, and

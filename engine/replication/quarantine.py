@@ -1,4 +1,4 @@
-"""Keeps rejected rows out of an exchange, and resolves them later (R10 h in docs/consensus.md).
+"""Keeps rejected rows out of an exchange, and resolves them later (R10 h in docs/internals/consensus.md).
 
 If the checks of an exchange reject keys, it is merged again without their changes. That can reject the rows that depend
 on them. The last attempt passes all checks, as any other exchange does. All functions need the commit lock.

@@ -1,4 +1,4 @@
-"""Chooses between two concurrent versions of a row (R10 in docs/consensus.md).
+"""Chooses between two concurrent versions of a row (R10 in docs/internals/consensus.md).
 
 1. Identical versions do not conflict, except for users' rows under ``strict_conflicts``.
    Otherwise ON CONFLICT KEEP decides, or else the table's policy.

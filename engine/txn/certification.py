@@ -1,6 +1,6 @@
 """Certification decides whether a write set commits at its position in the replicated log.
 
-It implements R2 (deterministic certification) and R3 (bounded certification history) of docs/consensus.md. A
+It implements R2 (deterministic certification) and R3 (bounded certification history) of docs/internals/consensus.md. A
 transaction is aborted if:
 
 1. The log changed a key that it wrote, or may have (:mod:`.history_summary`), after its snapshot position.

@@ -1,4 +1,4 @@
-"""Django's command line for the guestbook. See docs/postgresql-clients.md."""
+"""Django's command line for the guestbook. See docs/reference/postgresql-clients.md."""
 
 import os
 

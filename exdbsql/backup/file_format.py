@@ -1,4 +1,4 @@
-"""Encodes and reads backup files. docs/backup.md specifies the format."""
+"""Encodes and reads backup files. docs/reference/backup.md specifies the format."""
 
 import hashlib
 import os

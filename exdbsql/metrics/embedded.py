@@ -26,7 +26,7 @@ def serve_http(
 ) -> HttpService:
     """Serve metrics, health checks and the status page in the background until the result is closed.
 
-    The options have the meaning of the configuration keys with the same names (docs/monitoring.md).
+    The options have the meaning of the configuration keys with the same names (docs/reference/monitoring.md).
 
     Raises:
         InterfaceError, InvalidParameterError: an argument is invalid, or the certificate cannot be loaded.

@@ -1,4 +1,4 @@
-"""The pytest plugin: fixtures that provide temporary databases (docs/pytest.md).
+"""The pytest plugin: fixtures that provide temporary databases (docs/reference/pytest.md).
 
 pytest loads this module in every run. It therefore imports the rest of the package only when a run uses a fixture or
 sets the option.

@@ -9,7 +9,7 @@ from typing import Final, TypeAlias
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 Lineage: TypeAlias = int | bytes
-"""See R10 in docs/consensus.md. The lineage of a row with counter columns is its packed tally."""
+"""See R10 in docs/internals/consensus.md. The lineage of a row with counter columns is its packed tally."""
 
 Dot: TypeAlias = tuple[int, int] | tuple[int, int, Lineage]
 """Origin and counter. The dot of a row may add its lineage, which a set ignores."""

@@ -1,4 +1,4 @@
-"""Dot counters as a hybrid logical clock (R10 in docs/consensus.md).
+"""Dot counters as a hybrid logical clock (R10 in docs/internals/consensus.md).
 
 Each origin normally counts its changes of a table from 1. A counter from `FIRST_TIMESTAMP` on is a *timestamp*, in
 microseconds since 1970. Once a node has seen a timestamp in a table, each of its new counters there exceeds all that it

@@ -1,4 +1,4 @@
-"""What a node has received of a DISTRIBUTED table (R10 in docs/consensus.md).
+"""What a node has received of a DISTRIBUTED table (R10 in docs/internals/consensus.md).
 
 A version vector says that a node has every change up to a counter. Row filters and eviction make a *partial replica*,
 for which that is false. `Knowledge` is a version vector with these exceptions.

@@ -22,7 +22,7 @@ StorageOption = Literal["auto", "memory", "disk"]
 
 
 class TableKind(Enum):
-    """How a table's rows reach other nodes (docs/table-kinds.md). The value is the DDL keyword."""
+    """How a table's rows reach other nodes (docs/reference/table-kinds.md). The value is the DDL keyword."""
 
     REPLICATED = "REPLICATED"
     DISTRIBUTED = "DISTRIBUTED"

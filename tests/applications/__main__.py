@@ -1,4 +1,4 @@
-"""Install third-party applications and run their journeys on three nodes. See docs/applications.md."""
+"""Install third-party applications and run their journeys on three nodes. See docs/reference/applications.md."""
 
 import argparse
 import os

@@ -1,4 +1,4 @@
-"""Runs a cluster behind HAProxy, with the configuration of docs/deployment.md and other ports."""
+"""Runs a cluster behind HAProxy, with the configuration of docs/guide/deployment.md and other ports."""
 
 import os
 import re
@@ -13,7 +13,7 @@ import local_cluster
 import loopback
 from waiting import eventually
 
-GUIDE = Path(__file__).parents[2] / "docs" / "deployment.md"
+GUIDE = Path(__file__).parents[2] / "docs" / "guide" / "deployment.md"
 
 
 def has_checked_all_nodes(statistics_port):

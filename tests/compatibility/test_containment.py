@@ -1,4 +1,4 @@
-"""Knowledge of earlier releases stays in engine/compat and in docs/upgrading.md."""
+"""Knowledge of earlier releases stays in engine/compat and in docs/reference/upgrading.md."""
 
 import re
 from dataclasses import MISSING, fields
@@ -125,5 +125,5 @@ def test_only_the_upgrade_guide_speaks_of_releases():
         r"(?i)(first|second|third|earlier|previous|older) release|e820670|2b5eeb6|9c5b04e|c407822"
         r"|feature level [01]|older (node|member)"
     )
-    pages = [ROOT / "README.md", *(ROOT / "docs").glob("*.md")]
+    pages = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]
     assert [page.name for page in pages if re.search(pattern, page.read_text(encoding="utf-8"))] == ["upgrading.md"]

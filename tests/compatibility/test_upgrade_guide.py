@@ -1,4 +1,4 @@
-"""Follows docs/upgrading.md from the released version, while clients of both versions write."""
+"""Follows docs/reference/upgrading.md from the released version, while clients of both versions write."""
 
 import re
 import shlex
@@ -16,7 +16,7 @@ from exdbsql.cluster.features import VERSION
 
 pytestmark = pytest.mark.slow
 
-GUIDE = (released.ROOT / "docs" / "upgrading.md").read_text(encoding="utf-8")
+GUIDE = (released.ROOT / "docs" / "reference" / "upgrading.md").read_text(encoding="utf-8")
 SAVE, STATUS, LOAD, BACK_UP, ACTIVATE = re.findall(r"```sh\s+exdbsql (.*)", GUIDE)
 CLIENT = Path(__file__).with_name("upgrade_client.py").read_text(encoding="utf-8")
 NODES = range(3)

@@ -1,4 +1,4 @@
-"""Run outside test suites on PostgreSQL and on exdbsql, and compare them per test. See docs/conformance.md."""
+"""Run outside test suites on PostgreSQL and on exdbsql, and compare them per test. See docs/reference/conformance.md."""
 
 import argparse
 import os

@@ -1,4 +1,4 @@
-"""Runs what a document shows: fenced blocks of README.md and docs/*.md, as a reader would type them.
+"""Runs what a document shows: fenced blocks of README.md and docs/, as a reader would type them.
 
 * ``console``: lines that start with ``$`` are commands of one shell session in one folder; the lines below a command
   are its output, compared as doctest does with ELLIPSIS and NORMALIZE_WHITESPACE (no lines: not compared).
@@ -28,7 +28,7 @@ import forked
 from local_cluster import EXDBSQL
 
 ROOT = Path(__file__).parent.parent.parent
-DOCUMENTS = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
+DOCUMENTS = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
 BLOCK = re.compile(r"^```(\w+)[^\n]*\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 CHECKER = doctest.OutputChecker()
 COMPARE = doctest.ELLIPSIS | doctest.NORMALIZE_WHITESPACE

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/deployment.md. Each machine is a network namespace with a home folder.
+"""Runs the commands of docs/guide/deployment.md. Each machine is a network namespace with a home folder.
 
 `scp` is replaced by a copy between the home folders. An expected output that ends in `...` without a space before it
 is an error message; every other command must succeed.
@@ -35,7 +35,7 @@ scp() { cp "$1" "$2" "../${3/://}"; }
 def sections():
     """The steps under each heading, as (machine, command, expected output)."""
     found = {}
-    for section in (ROOT / "docs/deployment.md").read_text(encoding="utf-8").split("\n## "):
+    for section in (ROOT / "docs/guide/deployment.md").read_text(encoding="utf-8").split("\n## "):
         script = "".join(text for language, text in BLOCK.findall(section) if language == "shell")
         _, *parts = re.split(r"^(\w+)\$ (.*)\n", script.replace("\\\n", ""), flags=re.MULTILINE)
         if parts:

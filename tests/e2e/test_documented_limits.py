@@ -215,7 +215,7 @@ def test_a_documented_result(con, page, script):
 
 def names_in(page, start, end):
     """The code spans of a page between two texts."""
-    text = (ROOT / "docs" / page).read_text(encoding="utf-8")
+    text = (ROOT / "docs" / "reference" / page).read_text(encoding="utf-8")
     return set(re.findall(r"`([^`]+)`", text.partition(start)[2].partition(end)[0]))
 
 

@@ -27,7 +27,7 @@ def con():
 
 
 def section(page, heading):
-    return (ROOT / "docs" / page).read_text(encoding="utf-8").split(f"# {heading}\n")[1].split("\n#")[0]
+    return (ROOT / "docs" / "reference" / page).read_text(encoding="utf-8").split(f"# {heading}\n")[1].split("\n#")[0]
 
 
 def spans(text):

@@ -27,7 +27,7 @@ def prose_of(document):
 def undocumented(names, page):
     """The names that occur in no code span of the page."""
     assert names
-    spans = re.findall(r"`([^`]+)`", prose_of(ROOT / "docs" / page))
+    spans = re.findall(r"`([^`]+)`", prose_of(ROOT / "docs" / "reference" / page))
     return set(names) - set(spans) - set(re.findall(r"[\w-]+", " ".join(spans)))
 
 
@@ -69,7 +69,7 @@ def test_every_configuration_key_and_setting_is_documented():
 
 
 def test_the_sample_configuration_is_valid():
-    (sample,) = [block for block in blocks_of(ROOT / "docs/configuration.md") if block.language == "toml"]
+    (sample,) = [block for block in blocks_of(ROOT / "docs/reference/configuration.md") if block.language == "toml"]
     assert len(config.check_config(tomllib.loads(sample.text), Path("node.toml")).cluster.nodes) == 3
 
 
@@ -81,7 +81,7 @@ def test_every_command_line_option_and_shell_setting_is_documented():
 
 def test_every_run_time_dependency_is_documented():
     required = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]["dependencies"]
-    assert not undocumented([re.match(r"[\w-]+", line)[0] for line in required], "dependencies.md")
+    assert not undocumented([re.match(r"[\w-]+", line)[0] for line in required], "../internals/dependencies.md")
 
 
 @pytest.mark.parametrize("document", DOCUMENTS, ids=lambda path: path.name)
@@ -93,8 +93,8 @@ def test_pages_that_source_files_name_exist():
     patterns = ["Makefile", "*.toml", "*.py", "examples/*.service", "benchmarks/*.py"]
     patterns += [f"{folder}/**/*.py" for folder in ("cluster", "engine", "examples", "exdbsql", "schema", "shell")]
     texts = [path.read_text(encoding="utf-8") for pattern in patterns for path in ROOT.glob(pattern)]
-    named = {page for text in texts for page in re.findall(r"\bdocs/[\w-]+\.md", text)}
-    assert "docs/consensus.md" in named
+    named = {page for text in texts for page in re.findall(r"\bdocs/[\w/-]+\.md", text)}
+    assert "docs/internals/consensus.md" in named
     assert [page for page in named if not (ROOT / page).is_file()] == []
 
 
@@ -106,4 +106,4 @@ def test_the_readme_links_to_every_page():
 def test_a_missing_name_page_or_heading_is_detected():
     assert undocumented(["connect", "conn"], "python-api.md") == {"conn"}
     assert not resolves("docs/missing.md", ROOT / "README.md")
-    assert not resolves("docs/sql.md#missing", ROOT / "README.md")
+    assert not resolves("docs/reference/sql.md#missing", ROOT / "README.md")

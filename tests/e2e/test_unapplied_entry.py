@@ -1,4 +1,4 @@
-"""Follows "Salvage the data" of docs/operations.md, with nodes whose defect makes one entry fail."""
+"""Follows "Salvage the data" of docs/reference/operations.md, with nodes whose defect makes one entry fail."""
 
 import re
 import shlex
@@ -23,7 +23,7 @@ ddl_commits.check_references = check_references
 main()
 """
 COMMAND = [sys.executable, "-c", DEFECTIVE]
-GUIDE = (Path(__file__).parents[2] / "docs/operations.md").read_text(encoding="utf-8")
+GUIDE = (Path(__file__).parents[2] / "docs/reference/operations.md").read_text(encoding="utf-8")
 
 
 class DefectiveCluster(LocalCluster):

@@ -76,7 +76,7 @@ def test_a_node_that_is_paused_comes_back_and_the_death_of_one_stops_nobody(tmp_
     version = subprocess.run([MPIEXEC, "--version"], check=True, capture_output=True, text=True).stdout
     if "HYDRA" not in version:
         pytest.skip("this is how a job of MPICH outlives one of its processes")
-    program = f"trap '' USR1; '{sys.executable}' '{PROGRAM}' fate; true"  # as docs/operations.md says
+    program = f"trap '' USR1; '{sys.executable}' '{PROGRAM}' fate; true"  # as docs/reference/operations.md says
     output = run(tmp_path, ["sh", "-c", program], "-disable-auto-cleanup")
     assert by_rank(output) == {0: ["goes on"], 1: ["goes on"], 2: ["came back"]}
 

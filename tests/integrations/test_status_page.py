@@ -149,7 +149,7 @@ def test_the_page_and_the_alerts_show_troubled_sites(page, tmp_path):
         "input_series": [{"series": name, "values": f"{float(value):f}+0x90"} for name, value in samples],
         "promql_expr_test": [{"expr": query, "eval_time": "80m", "exp_samples": firing}],
     }
-    rules = Path(__file__).parents[2] / "docs/site-alerts.yml"
+    rules = Path(__file__).parents[2] / "docs/reference/site-alerts.yml"
     (tmp_path / "test.yml").write_text(json.dumps({"rule_files": [str(rules)], "tests": [test]}), encoding="utf-8")
     subprocess.run(["promtool", "test", "rules", tmp_path / "test.yml"], check=True)
 
@@ -169,5 +169,5 @@ def test_metrics_pass_promtool_and_are_documented(cluster):
     subprocess.run(["promtool", "check", "metrics"], input=text.encode(), check=True)
     names = re.findall(r"^# TYPE exdbsql_(\w+)", text, re.MULTILINE)
     assert {"member_up", "backup_failures_total", "exchange_failing", "table_unshipped_rows"} <= set(names)
-    manual = (Path(__file__).parents[2] / "docs/monitoring.md").read_text(encoding="utf-8")
+    manual = (Path(__file__).parents[2] / "docs/reference/monitoring.md").read_text(encoding="utf-8")
     assert [name for name in names if f"`{name}`" not in manual] == []

@@ -1,4 +1,4 @@
-"""Run generated programs and compare them with the PostgreSQL in EXDBSQL_POSTGRESQL. See docs/testing.md."""
+"""Run generated programs and compare them with the PostgreSQL in EXDBSQL_POSTGRESQL. See docs/internals/testing.md."""
 
 import argparse
 import signal

@@ -52,7 +52,7 @@ def first_of_several_violations(d):
 
 @known
 def old_snapshot_after_ddl(d):
-    """An old snapshot keeps its result or gets 40001 (docs/schema-changes.md). PostgreSQL's DDL ignores snapshots."""
+    """An old snapshot keeps its result or gets 40001 (docs/reference/schema-changes.md). PostgreSQL's DDL ignores snapshots."""
     since = "\n".join(d.steps).rpartition("\\snapshot")[2]
     has_ddl = re.search(r"\b(ALTER|DROP|TRUNCATE|REFRESH|CREATE)\b", since)
     return d.earlier and has_ddl and (d.actual == d.earlier or d.actual.sqlstate == "40001")
@@ -60,14 +60,14 @@ def old_snapshot_after_ddl(d):
 
 @known
 def definition_parsed_under_new_type(d):
-    """A literal takes the new type of its column if its old type does not fit (docs/definitions.md)."""
+    """A literal takes the new type of its column if its old type does not fit (docs/reference/definitions.md)."""
     retyped = re.search(r"ALTER TABLE .* TYPE ", d.statement)
     return retyped and (d.expected.sqlstate in ("42883", "42P17") or d.actual.sqlstate in ("42883", "22P02"))
 
 
 @known
 def ddl_beside_deferred_checks(d):
-    """Deferred constraints are not triggers, so they do not prevent DDL on their table (docs/definitions.md)."""
+    """Deferred constraints are not triggers, so they do not prevent DDL on their table (docs/reference/definitions.md)."""
     return d.expected.sqlstate == "55006" and "pending trigger events" in d.expected.message
 
 
@@ -82,7 +82,7 @@ def first_of_several_mistakes(d):
 
 @known
 def foreign_key_between_types(d):
-    """Any number type can reference any other, but dates and timestamps need equal types (docs/definitions.md)."""
+    """Any number type can reference any other, but dates and timestamps need equal types (docs/reference/definitions.md)."""
     if re.search(r"incompatible types: (date|timestamp).* and (date|timestamp)", d.actual.message):
         return True
     types = r"incompatible types: (numeric|real|double precision) and (\w*int\w*|numeric|amount)\."
@@ -102,7 +102,7 @@ def generated_column_in_transition_table(d):
 
 @known
 def index_method_for_any_type(d):
-    """GIN and GiST accept every built-in type that has an order (docs/indexes.md)."""
+    """GIN and GiST accept every built-in type that has an order (docs/reference/indexes.md)."""
     return 'has no default operator class for access method "gi' in d.expected.message
 
 
@@ -114,7 +114,7 @@ def deferrable_arbiter(d):
 
 @known
 def update_shifts_keys(d):
-    """Unique keys are checked after all rows have changed (docs/triggers.md), and in PostgreSQL after each row."""
+    """Unique keys are checked after all rows have changed (docs/reference/triggers.md), and in PostgreSQL after each row."""
     key = re.search(r"Key \((.+?)\)=", d.expected.message) if d.expected.sqlstate == "23505" else None
     return key and not d.actual.sqlstate and any(f"{column} + " in d.statement for column in key[1].split(", "))
 
@@ -128,7 +128,7 @@ def name_of_copied_key(d):
 
 @known
 def action_before_check(d):
-    """Referential actions precede all checks (docs/definitions.md). In PostgreSQL, the order of the rows decides."""
+    """Referential actions precede all checks (docs/reference/definitions.md). In PostgreSQL, the order of the rows decides."""
     if d.expected.sqlstate != "23503" or d.actual.sqlstate:
         return False
     if remaining := re.match(r'update or delete .* constraint "(.+)" on table "(.+)"', d.expected.message):
@@ -145,7 +145,7 @@ def action_before_check(d):
 
 @known
 def row_moved_by_merge(d):
-    """A fault of PostgreSQL 15: its transition tables have the row as deleted and inserted (docs/triggers.md)."""
+    """A fault of PostgreSQL 15: its transition tables have the row as deleted and inserted (docs/reference/triggers.md)."""
     program = "\n".join(d.steps)
     if d.statement != "TABLE audit" or "PARTITION BY" not in program:
         return False
@@ -160,7 +160,7 @@ def row_moved_by_merge(d):
 
 @known
 def foreign_key_to_own_partition(d):
-    """PostgreSQL 15 takes its own use of the referenced partition for an active query (docs/partitions.md)."""
+    """PostgreSQL 15 takes its own use of the referenced partition for an active query (docs/reference/partitions.md)."""
     used = re.match(r'cannot ALTER TABLE "(\w+)" because it is being used by active queries', d.expected.message)
     key = used and re.match(rf"ALTER TABLE (\S+) ADD .* REFERENCES ((other\.)?{used[1]}) ", d.statement)
     if not key or d.actual.sqlstate:
@@ -170,7 +170,7 @@ def foreign_key_to_own_partition(d):
 
 @known
 def literal_compared_with_composite(d):
-    """The literal takes the composite type (docs/sql.md). PostgreSQL reads it as a `record`, which has no input."""
+    """The literal takes the composite type (docs/reference/sql.md). PostgreSQL reads it as a `record`, which has no input."""
     is_read = not d.actual.sqlstate or d.actual.message.startswith("malformed record literal")
     return d.expected.message.startswith("input of anonymous composite types") and is_read
 
@@ -183,13 +183,13 @@ def type_in_missing_schema(d):
 
 @known
 def identity_of_an_unchanged_partition(d):
-    """Only the partitions in which a row changes need a replica identity (docs/publications.md)."""
+    """Only the partitions in which a row changes need a replica identity (docs/reference/publications.md)."""
     table = re.match(r'cannot (?:update|delete from) table "(\w+)"', d.expected.message)
     return table and any(re.search(rf"ATTACH PARTITION (\w+\.)?{table[1]} ", step) for step in d.steps)
 
 
 @known
 def unfit_identity_without_publications(d):
-    """It is an error only in a database with a publication (docs/publications.md)."""
+    """It is an error only in a database with a publication (docs/reference/publications.md)."""
     is_accepted = "as replica identity" in d.expected.message and not d.actual.sqlstate
     return is_accepted and not d.session.require("SELECT 1 FROM pg_publication")

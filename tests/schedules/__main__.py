@@ -1,4 +1,4 @@
-"""Run concurrent schedules and print their differences from PostgreSQL. See docs/testing.md."""
+"""Run concurrent schedules and print their differences from PostgreSQL. See docs/internals/testing.md."""
 
 import argparse
 import signal

@@ -1,4 +1,4 @@
-"""The totals behind the counter columns of a row (R10 i in docs/consensus.md).
+"""The totals behind the counter columns of a row (R10 i in docs/internals/consensus.md).
 
 A *tally* is stored and shipped as the third field of the row's dot. It has one total for each *run*, a series of changes
 that one origin has made while it kept the row. The dot of the first change names the run.

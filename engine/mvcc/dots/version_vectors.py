@@ -1,4 +1,4 @@
-"""Dots and version vectors of a DISTRIBUTED table (R10, version-vector merge; see docs/consensus.md).
+"""Dots and version vectors of a DISTRIBUTED table (R10, version-vector merge; see docs/internals/consensus.md).
 
 Every row change gets a *dot*: (origin, counter). The origin has the node id in its lower 16 bits and the incarnation
 above, because a diskless node loses its rows when it restarts. A row carries the dot of its last change. A deleted row

@@ -2,7 +2,7 @@
 
 They recurse in bounded stack segments (`exdbsql.schema.threads.recursion`). If the caller has left too little stack,
 the work is repeated in a new thread. DDL from the cluster's log always runs in a new thread, because its outcome must
-not depend on one node's stack depth (deterministic certification, docs/consensus.md).
+not depend on one node's stack depth (deterministic certification, docs/internals/consensus.md).
 """
 
 import contextvars

@@ -1,4 +1,4 @@
-"""Reads and writes all segments of a table as a Dask DataFrame; see docs/dataframes.md. It needs the extra ``dask``."""
+"""Reads and writes all segments of a table as a Dask DataFrame; see docs/reference/dataframes.md. It needs the extra ``dask``."""
 
 from exdbsql.integrations.dask.reading import read_table
 from exdbsql.integrations.dask.writing import write_table

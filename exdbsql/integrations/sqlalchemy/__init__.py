@@ -1,1 +1,1 @@
-"""The SQLAlchemy dialect (docs/sqlalchemy.md). SQLAlchemy loads it through an entry point."""
+"""The SQLAlchemy dialect (docs/reference/sqlalchemy.md). SQLAlchemy loads it through an entry point."""

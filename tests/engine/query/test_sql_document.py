@@ -1,4 +1,4 @@
-"""Each section of docs/sql.md has an example that runs, and docs/functions.md lists exactly the existing functions."""
+"""Each section of docs/reference/sql.md has an example that runs, and docs/reference/functions.md lists exactly the existing functions."""
 
 import re
 from pathlib import Path
@@ -15,7 +15,7 @@ from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.domains import ELEMENT_CHECK, FIELD_CHECK
 
-DOCS = Path(__file__).parents[3] / "docs"
+DOCS = Path(__file__).parents[3] / "docs" / "reference"
 DOCUMENT = (DOCS / "sql.md").read_text(encoding="utf-8")
 FUNCTION_PAGE = (DOCS / "functions.md").read_text(encoding="utf-8")
 LISTED = set(

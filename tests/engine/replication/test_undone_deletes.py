@@ -1,4 +1,4 @@
-"""The hub deletes rows and inserts them again, as docs/undo.md says, while the sites sell and exchange in any order."""
+"""The hub deletes rows and inserts them again, as docs/guide/undo.md says, while the sites sell and exchange in any order."""
 
 import random
 from contextlib import closing, suppress

@@ -20,7 +20,7 @@ from exdbsql.extensions.system_views import VIEWS
 from exdbsql.schema.catalogs.declarations import relations_in
 from exdbsql.schema.extensions.manifests import manifests
 
-MANUAL = Path(__file__).resolve().parents[3] / "docs/catalogs.md"
+MANUAL = Path(__file__).resolve().parents[3] / "docs/reference/catalogs.md"
 TRUE_CONSTANTS = {"current_schema", "lo_close", "lo_truncate", "lo_truncate64", "lo_unlink", "pg_column_size"}
 """The binder replaces the first. The others report success, or the size of a type."""
 INDIRECT = {"pg_is_wal_replay_paused", "pg_stat_get_recovery_prefetch"}

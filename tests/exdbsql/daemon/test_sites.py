@@ -127,4 +127,4 @@ def test_a_refused_command_changes_nothing(tmp_path, options, code, message):
 
 
 def test_the_guide_shows_the_generated_schedules():
-    assert sample_schedules([0]) in (Path(__file__).parents[3] / "docs/sites.md").read_text(encoding="utf-8")
+    assert sample_schedules([0]) in (Path(__file__).parents[3] / "docs/guide/sites.md").read_text(encoding="utf-8")

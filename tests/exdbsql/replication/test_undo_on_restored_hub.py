@@ -1,4 +1,4 @@
-"""The last paragraph of docs/undo.md: the hub is restored from before a DELETE that its site has fetched."""
+"""The last paragraph of docs/guide/undo.md: the hub is restored from before a DELETE that its site has fetched."""
 
 import pytest
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from exdbsql.shell.app import dispatcher_for
 
-MANUAL = Path(__file__).parents[3] / "docs/shell.md"
+MANUAL = Path(__file__).parents[3] / "docs/reference/shell.md"
 
 
 def test_each_command_has_a_row_that_begins_with_its_help():

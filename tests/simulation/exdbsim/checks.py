@@ -41,7 +41,7 @@ class Violation(AssertionError):
 
 
 class Excused(Exception):
-    """What came about may come about, as docs/consensus.md says ("What is not proved"); what follows from it is not judged."""
+    """What came about may come about, as docs/internals/consensus.md says ("What is not proved"); what follows from it is not judged."""
 
 
 class Checks:

@@ -194,7 +194,9 @@ def _live(world: Life) -> None:
         world.run()
     except Excused as excuse:
         if world.trace is not None:
-            world.trace.append(f"not judged from {world.now} ms on (docs/consensus.md names this limit): {excuse}")
+            world.trace.append(
+                f"not judged from {world.now} ms on (docs/internals/consensus.md names this limit): {excuse}"
+            )
 
 
 def _failure(seed: int, world: Life, told: Sequence[str], error: Exception, kind: str) -> SeedFailure:

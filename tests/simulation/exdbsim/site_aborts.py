@@ -3,7 +3,7 @@
 1. The first verdict on an operation stays the one that counts. `Consensus` checks this.
 2. Nodes at the same position remember the same verdicts, also after a snapshot or a restart.
 
-No voter restarts, because its new gate would give the site a new budget. docs/consensus.md states that limit.
+No voter restarts, because its new gate would give the site a new budget. docs/internals/consensus.md states that limit.
 """
 
 from exdbsim.scenario import Scenario
