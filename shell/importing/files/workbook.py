@@ -28,7 +28,15 @@ _TYPES: Final[dict[str, set[type]]] = {
     "time": {time},
     "interval": {time, timedelta},
 }
-_FORMULA_WITHOUT_RESULT: Final = re.compile(rb'<c (?![^>]*t="str")[^>]*><f\b[^<]*(?:</f>)?(?:<v ?/>|<v></v>)?</c>')
+_LOSSES: Final = {
+    "formulas without a result are NULL; save the file in a spreadsheet program": re.compile(
+        rb'<c (?![^>]*t="str")[^>]*><f\b[^<]*(?:</f>)?(?:<v ?/>|<v></v>)?</c>'
+    ),
+    "the file does not mark some spaces as significant, so they are trimmed, and cells of only spaces are NULL": (
+        re.compile(rb"<t>(?:\s|[^<]*\s</t>)")
+    ),
+}
+"""The notes about cells that writers such as openpyxl leave incomplete, and the XML of those cells."""
 
 
 def read_sheets(path: Path, options: Options, notes: list[Omission]) -> dict[str, "Sheet"]:
@@ -46,10 +54,7 @@ def read_sheets(path: Path, options: Options, notes: list[Omission]) -> dict[str
                 rows = [list(map(_plain, row)) for row in cells]
                 if filled_rows(map(_record, rows), options.skip_lines or 0, limit=1):
                     sheets[name] = Sheet(place, rows, options)
-        if _lacks_results(path):
-            notes.append(
-                Omission(str(path), "formulas without a result are NULL; save the file in a spreadsheet program")
-            )
+        notes.extend(Omission(str(path), note) for note in sorted(set(_losses(path))))
     except (CalamineError, zipfile.BadZipFile) as error:
         hint = "Unpack an archive. Save a workbook as .xlsx or as CSV, without a password."
         raise bad_file(path, f"cannot read the file as a workbook: {error}", hint) from None
@@ -140,16 +145,14 @@ def _text_fields(cells: Sequence[object]) -> list[str]:
     return [escape(cell) if isinstance(cell, str) else NULL for cell in cells]
 
 
-def _lacks_results(path: Path) -> bool:
-    """Writers such as openpyxl do not compute formulas, and the library reads those cells as empty."""
+def _losses(path: Path) -> Iterator[str]:
+    """Search the XML, because the library's values do not show what it has dropped."""
     if not zipfile.is_zipfile(path):
-        return False
+        return
     with zipfile.ZipFile(path) as archive:
-        for name in filter(re.compile(r"xl/worksheets/[^/]+\.xml").fullmatch, archive.namelist()):
+        for name in filter(re.compile(r"xl/(worksheets/[^/]+|sharedStrings)\.xml").fullmatch, archive.namelist()):
             with archive.open(name) as part:
                 text = b""
                 while block := part.read(BLOCK_SIZE):
                     text = text.rpartition(b"</c>")[2][-BLOCK_SIZE:] + block
-                    if b"<f" in text and _FORMULA_WITHOUT_RESULT.search(text):
-                        return True
-    return False
+                    yield from (note for note, cell in _LOSSES.items() if cell.search(text))

@@ -37,6 +37,7 @@ def save(tmp_path):
         ([timedelta(hours=-30)], "interval", ["-30:00:00"], ""),
         ([1, "#DIV/0!"], "bigint", ["1", None], 'row 3, column "v": error cells such as #DIV/0! are NULL (1)'),
         ([1, "n/a"], "text", ["1", "n/a"], 'row 3, column "v": the column is text'),
+        ([" a ", "  "], "text", [" a ", None], "cells of only spaces are NULL"),
         ([1, "=1+1"], "bigint", ["1", None], "formulas without a result"),
         ([date(1850, 1, 1)], "time", ["00:00:00"], "date before 1900"),
     ],
