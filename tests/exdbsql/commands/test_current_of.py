@@ -6,6 +6,7 @@ from contextlib import closing
 import pytest
 
 import exdbsql
+from exdbsql.session.routines.statements import NestedPlan
 from waiting import eventually
 
 
@@ -72,3 +73,21 @@ def test_a_cursor_that_has_waited_for_ddl_finds_its_key_and_needs_no_privilege_o
             declared.result()
         con.execute("FETCH c")
         assert con.execute("DELETE FROM t WHERE CURRENT OF c RETURNING n").fetchall() == [(2,)]
+
+
+def test_ddl_that_moves_the_keys_during_an_open_without_locks_is_a_conflict(tmp_path, monkeypatch):
+    with closing(exdbsql.connect(str(tmp_path))) as con, closing(exdbsql.connect(str(tmp_path))) as other:
+        con.autocommit = other.autocommit = True
+        con.execute("CREATE TABLE t (gone int, id int PRIMARY KEY, n int)")
+        con.execute("INSERT INTO t VALUES (0, 1, 2), (0, 2, 1)")
+        open_plan = NestedPlan.open
+
+        def open_after_ddl(*args, **kwargs):
+            other.execute("ALTER TABLE t DROP IF EXISTS gone")
+            return open_plan(*args, **kwargs)
+
+        monkeypatch.setattr(NestedPlan, "open", open_after_ddl)
+        con.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+        with pytest.raises(exdbsql.Error, match="while a cursor was being opened") as raised:
+            con.execute("DO $$ DECLARE c refcursor := 'c'; BEGIN OPEN c FOR SELECT * FROM t WHERE n = 2; END $$")
+        assert raised.value.sqlstate == "40001"
