@@ -205,16 +205,17 @@ _FORMS: Final[dict[str, Callable[[Reader, int, str], Expression]]] = {
 def read_sort_key(reader: Reader) -> nodes.SortKey:
     """Read an item of ORDER BY."""
     start, value = reader.start, operators.read_expression(reader)
-    using = None
+    using = schema = None
     if reader.accept("using"):
         if reader.key != "operator" and not is_operator_symbol(reader.key):
             raise reader.error(expected="an operator")
-        symbol = operators.read_operator_name(reader)
+        symbol, name = operators.read_operator(reader)
+        schema = name[0] if len(name) > 1 else None
         descending, using = ">" in symbol, None if symbol in ("<", ">") else symbol
     else:
         descending = reader.accept_one_of("asc", "desc") == "desc"
     nulls_first = reader.expect_one_of("first", "last") == "first" if reader.accept("nulls") else None
-    return nodes.SortKey(start, value, descending, nulls_first, using)
+    return nodes.SortKey(start, value, descending, nulls_first, using, schema)
 
 
 def read_window(reader: Reader) -> nodes.Window:

@@ -389,6 +389,8 @@ class SortKey(Node):
     nulls_first: bool | None
     using: str | None = None
     """The operator after USING, unless it is < or >."""
+    schema: str | None = None
+    """The schema in ``USING OPERATOR(schema.<)``."""
 
 
 @lazy_dataclass(eq=False, repr=False)

@@ -132,7 +132,7 @@ def _prefixed(reader: Reader) -> Expression:
         return nodes.Prefix(start, key, read_expression(reader, SIGN))
     is_operator = OPERATOR_CHARACTERS.issuperset(key) and key != "*" and _SYMBOLS.get(key, OTHER) in (MATCH, OTHER)
     if is_operator or (key == "operator" and reader.peek() == "("):
-        op, name = _read_operator(reader) if key == "operator" else (reader.take().value, ())
+        op, name = read_operator(reader) if key == "operator" else (reader.take().value, ())
         return nodes.Prefix(start, op, read_prefix_operand(reader), name=name)
     return operands.read_operand(reader)
 
@@ -145,13 +145,8 @@ def _chain(reader: Reader, first: Expression, level: int) -> Expression:
     return nodes.Logical(start, "and" if level == AND else "or", args)
 
 
-def read_operator_name(reader: Reader) -> str:
-    """Read an operator in any spelling, and return its symbol."""
-    return _read_operator(reader)[0]
-
-
-def _read_operator(reader: Reader) -> tuple[str, tuple[str, ...]]:
-    """The fields of `nodes.Operation`."""
+def read_operator(reader: Reader) -> tuple[str, tuple[str, ...]]:
+    """Read an operator in any spelling, and return the fields of `nodes.Operation`."""
     if reader.key != "operator":
         return _read_symbol(reader), ()
     reader.expect("operator", "(")
@@ -180,7 +175,7 @@ def _read_symbol(reader: Reader) -> str:
 
 
 def _binary(reader: Reader, left: Expression, level: int) -> Expression:
-    start, (op, name) = reader.start, _read_operator(reader)
+    start, (op, name) = reader.start, read_operator(reader)
     in_catalog = name[:1] == ("pg_catalog",)
     if reader.key in _QUANTIFIERS:
         node = _quantified(reader, start, op, left, in_catalog)

@@ -35,7 +35,7 @@ def operator_site(text: str, node: nodes.Operation) -> tuple[Span, int, Span]:
     level = operators.next_precedence(reader)
     if isinstance(node, nodes.Prefix):
         level = operators.SIGN if level == operators.SUM else operators.OTHER
-    operators.read_operator_name(reader)
+    operators.read_operator(reader)
     span = node.start, reader.end
     if isinstance(node, nodes.Quantified):
         reader.take()

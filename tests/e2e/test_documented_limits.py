@@ -24,7 +24,7 @@ REFUSED = {
         ("0A000", NOCASE + "CREATE TABLE u (a text COLLATE ci UNIQUE DEFERRABLE)"),
         ("0A000", NOCASE + "CREATE TABLE u (a text COLLATE ci PRIMARY KEY, b text COLLATE ci REFERENCES u)"),
         ("42P17", "CREATE INDEX ON t (JSON_VALUE(a::jsonb, '$' RETURNING timestamptz))"),
-        ("0A000", "SELECT t *< t FROM t"),
+        ("0A000", "SELECT array_agg(DISTINCT t ORDER BY t USING *<) FROM t"),
         ("42P16", "CREATE TABLE u AS SELECT ROW(1, 2) AS r"),
         ("0A000", "SELECT '(1,a)'::record"),
         ("42601", "SELECT lag(id) IGNORE NULLS OVER () FROM t"),

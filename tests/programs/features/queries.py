@@ -13,8 +13,9 @@ def select(g):
 @feature(2)
 def select_first(g):
     table = g.table("rpvm")
-    order = g.choice(["ASC", "DESC", "ASC", "DESC", "USING >", "USING ~<~", "USING ~>~"])
-    return f"SELECT {g.column(table)} FROM {table}{g.where(table, 0.3)} ORDER BY 1 {order} LIMIT 3"
+    order = g.choice(["ASC", "DESC", "ASC", "DESC", "USING >", "USING ~<~", "USING ~>~", "USING *<"])
+    value = f"ROW({g.column(table)}::text)" if "*" in order else g.column(table)
+    return f"SELECT {value} FROM {table}{g.where(table, 0.3)} ORDER BY 1 {order} LIMIT 3"
 
 
 @feature(1)

@@ -29,7 +29,7 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.collation_derivation import with_collation
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.extension_operators import as_text
-from exdbsql.engine.query.semantics.ordering_operators import check_ordering_operator
+from exdbsql.engine.query.semantics.ordering_operators import check_ordering_operator, image_of, sorts_by_image
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, BYTEA, DOUBLE, JSON, TEXT, array_of
@@ -40,10 +40,13 @@ if TYPE_CHECKING:
 
 def sort_key(binder: ExpressionBinder, node: syntax.SortKey) -> SortKey:
     """One key of the ORDER BY of an aggregate or a window."""
-    expr = operators.sortable(binder.context, node, binder.typed(node.value))
+    expr = binder.typed(node.value)
     check_ordering_operator(binder.context, node, expr.type)
-    if node.using and expr.known_type.is_text:
+    if sorts_by_image(node):
+        expr = image_of(expr)
+    elif node.using and expr.known_type.is_text:
         expr = with_collation(binder.context, expr, "C")
+    expr = operators.sortable(binder.context, node, expr)
     return SortKey(expr, node.descending, node.descending if node.nulls_first is None else node.nulls_first)
 
 
@@ -85,6 +88,8 @@ def bound_call(
     """The call of an aggregate. `inner` binds its arguments, and `filtering` binds its FILTER."""
     context, name = inner.context, AGGREGATE_NAMES.get(node.name, node.name)
     condition = None if node.filter is None else filtering.condition(node.filter)
+    if (node.is_distinct or node.is_within_group) and any(map(sorts_by_image, node.order)):
+        raise context.unsupported(node, "ordering by *< or *> in an aggregate with DISTINCT or WITHIN GROUP")
     if match is not None:
         call = routine_aggregates.bound_call(inner, node, match)
         order = tuple(sort_key(inner, key) for key in node.order)

@@ -132,14 +132,14 @@ class _Writer:
             level = operators.next_precedence(reader)
             if level == operators.PREDICATE:  # [NOT] REGEXP
                 reader.accept("not")
-            operators.read_operator_name(reader)
+            operators.read_operator(reader)
             self._replace(first, f"{left} {shown} {self._right(level)}")
 
     def _prefix(self, node: syntax.Prefix) -> None:
         found = extension_operators.overload(node.op, (self._type(node.operand),))
         if found and (shown := operator_sql(node.op, found.args, self._names)) != node.op:
             self._reader.move_to(first := self._index[node.start])
-            operators.read_operator_name(self._reader)
+            operators.read_operator(self._reader)
             self._replace(first, f"{shown} {self._right(operators.OTHER)}")
 
     def _quantified(

@@ -9,12 +9,12 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
-from exdbsql.engine.query.ir.expressions import Const, Expr, Param
-from exdbsql.engine.query.ir.plan import OrderColumn, OutputColumn, rewrite
+from exdbsql.engine.query.ir.expressions import Column, Const, Expr, Param
+from exdbsql.engine.query.ir.plan import Derived, OrderColumn, OutputColumn, Plan, Project, output_columns, rewrite
 from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.engine.query.semantics.ordering_operators import check_ordering_operator
+from exdbsql.engine.query.semantics.ordering_operators import check_ordering_operator, image_of, sorts_by_image
 from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
@@ -27,6 +27,8 @@ class OrderBinder:
 
     def __init__(self, context: StatementContext) -> None:
         self.context = context
+        self.images: dict[int, int] = {}
+        """For each column that is sorted by its image, the position of the hidden column with that image."""
 
     def over_outputs(
         self, order: Sequence[syntax.SortKey], binder: ExpressionBinder, outputs: list[Output]
@@ -36,6 +38,12 @@ class OrderBinder:
         for item in order:
             place = self.place(item.value, binder, outputs, "ORDER BY")
             check_ordering_operator(self.context, item, outputs[place].expr.type)
+            if sorts_by_image(item):
+                if differs_per_call(outputs[place].expr):
+                    raise self.context.unsupported(item, f"ordering a volatile expression by {item.using}")
+                if self.images.setdefault(place, len(outputs)) == len(outputs):
+                    outputs.append(Output("order", image_of(outputs[place].expr), item.value, hidden=True))
+                place = self.images[place]
             keys.append(_key(item, place, True, item.using is not None))
         return keys
 
@@ -66,8 +74,19 @@ class OrderBinder:
                     sqlstate.FEATURE_NOT_SUPPORTED,
                 )
             check_ordering_operator(self.context, item, columns[place].type)
-            keys.append(_key(item, place, columns[place].nullable, item.using is not None or node is not item.value))
+            at = self.images.setdefault(place, len(columns) + len(self.images)) if sorts_by_image(item) else place
+            keys.append(_key(item, at, columns[place].nullable, item.using is not None or node is not item.value))
         return keys
+
+    def with_images(self, plan: Plan) -> Plan:
+        """Append the hidden columns that the keys of `over_columns` refer to."""
+        if not self.images:
+            return plan
+        rel, columns = self.context.new_rel(), output_columns(plan)
+        values = [Column(one.type, one.nullable, rel, i, one.name) for i, one in enumerate(columns)]
+        images = [image_of(values[i]) for i in self.images]
+        hidden = [OutputColumn("order", one.type, one.nullable) for one in images]
+        return Project(Derived(rel, plan, "rows", len(columns)), (*values, *images), (*columns, *hidden), len(columns))
 
     def place(self, node: syntax.Expression, binder: ExpressionBinder, outputs: list[Output], clause: str) -> int:
         """The position of a key in `outputs`, to which it is appended if necessary."""

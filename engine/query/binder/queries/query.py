@@ -18,7 +18,7 @@ from exdbsql.engine.query.binder.queries.select_list import expanded
 from exdbsql.engine.query.binder.queries.with_clause import CommonTable, CommonTables
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Const
-from exdbsql.engine.query.ir.plan import OutputColumn, Plan, SetOperation, Sort, Values, output_columns
+from exdbsql.engine.query.ir.plan import Cut, OutputColumn, Plan, SetOperation, Sort, Values, output_columns
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.alternatives import unify_alternatives
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -68,8 +68,12 @@ class QueryBinder:
         else:
             assert isinstance(node, syntax.Values)
             plan = self._values(node, parent)
-        order = OrderBinder(self.context).over_columns(node.order, output_columns(plan))
-        return Limits.of(self, node, parent).applied(Sort(plan, tuple(order)) if order else plan, order)
+        ordering, columns = OrderBinder(self.context), output_columns(plan)
+        order = ordering.over_columns(node.order, columns)
+        if order:
+            plan = Sort(ordering.with_images(plan), tuple(order))
+        plan = Limits.of(self, node, parent).applied(plan, order)
+        return Cut(plan, len(columns)) if ordering.images else plan
 
     def bind_text(
         self, query: str, rel: int, inherited: InheritedClause | None = None, role: str = ""

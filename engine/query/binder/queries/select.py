@@ -81,6 +81,7 @@ class SelectBinder:
         ordering, grouping.in_sort_keys, sets.in_keys = OrderBinder(context), True, True
         order = ordering.over_outputs(node.order, binder, outputs)
         distinct_on = [ordering.place(key, binder, outputs, "DISTINCT ON") for key in node.distinct_on]
+        distinct_on = [ordering.images.get(at, at) for at in distinct_on]
         windows.check(binder)
         keys.bind(outputs)
         if locking is not None:
@@ -97,7 +98,7 @@ class SelectBinder:
         context.pin_literals = self._pins_outside  # No other expression is compared with the limits.
         order, limits = ordering.numbered(order, outputs), Limits.of(self._queries, node, scope.parent)
         visible = sum(1 for o in outputs if not o.hidden)
-        self._check_distinct(visible, len(outputs), order, distinct_on)
+        self._check_distinct(visible, len(outputs) - len(ordering.images), order, distinct_on)
         plan = self._sorted(plan, outputs, order, distinct_on, sets, Limits() if locks else limits)
         plan = limits.applied(plan, order)
         if locking is not None and locks:

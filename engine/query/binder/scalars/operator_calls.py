@@ -99,7 +99,7 @@ def applied(binder: ExpressionBinder, node: syntax.Operator, left: Expr, right: 
     if op == "||":
         return operators.concatenation(context, node, left, right)
     if op.startswith("*") and op[1:] in operators.COMPARISONS:
-        return records.same_image(context, node, left, right)
+        return records.compare_images(context, node, left, right)
     if op in _FUNCTIONS:
         return binder.call(node, _FUNCTIONS[op], [left, right])
     if op in _BITWISE:

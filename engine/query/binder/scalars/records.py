@@ -15,6 +15,7 @@ from exdbsql.engine.query.library.record_values import has_no_nulls, has_only_nu
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.name_log import referent
+from exdbsql.engine.query.semantics.ordering_operators import image_of
 from exdbsql.engine.query.semantics.partition_rows import as_parent_row, by_name, have_same_columns
 from exdbsql.engine.query.semantics.scope import Source, Visible, field_referents
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
@@ -172,15 +173,12 @@ def _fields(context: StatementContext, node: syntax.Node, record: Expr) -> list[
     ]
 
 
-def same_image(context: StatementContext, node: syntax.Operator, left: Expr, right: Expr) -> Expr:
-    """``left *= right`` or ``left *<> right``. Rows are identical if their texts are, so 1.0 differs from 1.00."""
+def compare_images(context: StatementContext, node: syntax.Operator, left: Expr, right: Expr) -> Expr:
+    """``left *= right``, ``left *< right`` and the like, for which 1.0 differs from 1.00."""
     if not all(side.type is not None and side.type.is_record for side in (left, right)):
         raise operators.no_operator(context, node, node.op, (left, right))
-    if node.op not in ("*=", "*<>"):
-        raise context.unsupported(node, f"the operator {node.op}")
     operators.check_similar(context, node, left.known_type, right.known_type)
-    texts = (operators.cast(context, node, side, TEXT) for side in (left, right))
-    return operators.comparison(context, node, operators.COMPARISONS[node.op[1:]], *texts)
+    return operators.comparison(context, node, operators.COMPARISONS[node.op[1:]], image_of(left), image_of(right))
 
 
 def is_null(record: Expr, negated: bool) -> Expr:
