@@ -55,7 +55,7 @@ REFUSED = {
         *[("0A000", f"CREATE TABLE u (v {name})") for name in ("macaddr", "money", "polygon", "xml")],
     ],
     "functions": [("42601", "SELECT COLLATION FOR (a) FROM t"), ("22008", "SELECT to_date('03', 'MM')")],
-    "text-search": [
+    "search#full-text-search": [
         ("0A000", "CREATE TEXT SEARCH CONFIGURATION c (COPY = english)"),
         ("42P17", "CREATE INDEX ON t USING gin (to_tsvector(a))"),
     ],
@@ -70,13 +70,13 @@ REFUSED = {
         ("0A000", "CREATE EXTENSION pgcrypto; SELECT pgp_sym_encrypt('a', 'b')"),
         ("54000", "CREATE EXTENSION pgcrypto; SELECT crypt('a', gen_salt('bf', 17))"),
     ],
-    "ranges": [
+    "sql#ranges": [
         ("0A000", "CREATE TABLE u (r int4multirange, EXCLUDE USING gist (r WITH &&))"),
         ("0A000", "CREATE DISTRIBUTED TABLE u (r int4range, EXCLUDE USING gist (r WITH &&))"),
         ("0A000", "CREATE TYPE r AS RANGE (subtype = jsonb)"),
         ("22008", "SELECT daterange '[2025-01-01,9999-12-31]'"),
     ],
-    "vectors": [("42883", "CREATE EXTENSION vector; SELECT array_to_vector(ARRAY[1], 1, true)")],
+    "search#vectors": [("42883", "CREATE EXTENSION vector; SELECT array_to_vector(ARRAY[1], 1, true)")],
     "routines": [
         ("0A000", "CREATE FUNCTION f(int) RETURNS float8 IMMUTABLE RETURN random(); CREATE INDEX ON t (f(id))"),
         ("0A000", "CREATE VIEW v AS SELECT 1 AS n; CREATE FUNCTION f(v.n%TYPE) RETURNS int RETURN 1"),
@@ -89,11 +89,11 @@ REFUSED = {
         ("0A000", SAME + "CREATE OPERATOR == (rightarg = int, function = same)"),
         ("42883", "CREATE FUNCTION pg_temp.f() RETURNS int RETURN 1; ALTER TABLE t ALTER id SET DEFAULT pg_temp.f()"),
     ],
-    "plpgsql": [
+    "routines#plpgsql": [
         ("2202E", "DO 'DECLARE a int[]; BEGIN a[0] := 1; END'"),
         ("0A000", "SET plpgsql.extra_errors = 'all'"),
     ],
-    "triggers": [
+    "routines#triggers": [
         ("55006", f"CREATE FUNCTION f() {TRIGGER} {DEFERRED} BEGIN; DELETE FROM t; ALTER TABLE t RENAME TO u"),
         ("0A000", "CREATE EVENT TRIGGER e ON ddl_command_end EXECUTE FUNCTION f()"),
         (
@@ -162,14 +162,14 @@ TRUE = {
         """SELECT upper('ä' COLLATE "C") = 'Ä'""",
     ],
     "functions": ["SELECT pg_column_size(1) = 4 AND pg_column_size('abc'::text) = 7", "SELECT upper('ß') = 'ß'"],
-    "text-search": ["SELECT count(*) = 29 FROM pg_ts_config"],
+    "search#full-text-search": ["SELECT count(*) = 29 FROM pg_ts_config"],
     "routines": [
         (
             "CREATE FUNCTION f(a text) RETURNS bool LANGUAGE plpgsql AS $$BEGIN RETURN a > 'Z'; END$$;"
             """SELECT f('a' COLLATE "de-x-icu")"""
         )
     ],
-    "ranges": ["SELECT numrange(1, 3) @> 2"],
+    "sql#ranges": ["SELECT numrange(1, 3) @> 2"],
     "definitions": [
         "CREATE VIEW v AS SELECT * FROM t; UPDATE v SET a = 'y'; SELECT a = 'y' FROM t",
         "CREATE DOMAIN d AS int; SELECT pg_typeof(1::d) = 'integer'::regtype",
@@ -205,12 +205,12 @@ def test_a_documented_refusal(con, page, sqlstate, script):
     last = run_all_but_last(con, script)
     with pytest.raises(exdbsql.Error) as raised:
         con.execute(last)
-    assert raised.value.sqlstate == sqlstate, f"{page}.md: {raised.value.message}"
+    assert raised.value.sqlstate == sqlstate, f"{page}: {raised.value.message}"
 
 
 @pytest.mark.parametrize(("page", "script"), [(page, script) for page in TRUE for script in TRUE[page]])
 def test_a_documented_result(con, page, script):
-    assert con.execute(run_all_but_last(con, script)).fetchall() == [(True,)], f"{page}.md"
+    assert con.execute(run_all_but_last(con, script)).fetchall() == [(True,)], page
 
 
 def names_in(page, start, end):

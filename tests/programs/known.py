@@ -102,7 +102,7 @@ def generated_column_in_transition_table(d):
 
 @known
 def index_method_for_any_type(d):
-    """GIN and GiST accept every built-in type that has an order (docs/reference/indexes.md)."""
+    """GIN and GiST accept every built-in type that has an order (docs/reference/search.md)."""
     return 'has no default operator class for access method "gi' in d.expected.message
 
 
@@ -114,7 +114,7 @@ def deferrable_arbiter(d):
 
 @known
 def update_shifts_keys(d):
-    """Unique keys are checked after all rows have changed (docs/reference/triggers.md), and in PostgreSQL after each row."""
+    """Unique keys are checked after all rows have changed (docs/reference/routines.md), and in PostgreSQL after each row."""
     key = re.search(r"Key \((.+?)\)=", d.expected.message) if d.expected.sqlstate == "23505" else None
     return key and not d.actual.sqlstate and any(f"{column} + " in d.statement for column in key[1].split(", "))
 
@@ -145,7 +145,7 @@ def action_before_check(d):
 
 @known
 def row_moved_by_merge(d):
-    """A fault of PostgreSQL 15: its transition tables have the row as deleted and inserted (docs/reference/triggers.md)."""
+    """A fault of PostgreSQL 15: its transition tables have the row as deleted and inserted (docs/reference/routines.md)."""
     program = "\n".join(d.steps)
     if d.statement != "TABLE audit" or "PARTITION BY" not in program:
         return False
@@ -183,13 +183,13 @@ def type_in_missing_schema(d):
 
 @known
 def identity_of_an_unchanged_partition(d):
-    """Only the partitions in which a row changes need a replica identity (docs/reference/publications.md)."""
+    """Only the partitions in which a row changes need a replica identity (docs/reference/change-stream.md)."""
     table = re.match(r'cannot (?:update|delete from) table "(\w+)"', d.expected.message)
     return table and any(re.search(rf"ATTACH PARTITION (\w+\.)?{table[1]} ", step) for step in d.steps)
 
 
 @known
 def unfit_identity_without_publications(d):
-    """It is an error only in a database with a publication (docs/reference/publications.md)."""
+    """It is an error only in a database with a publication (docs/reference/change-stream.md)."""
     is_accepted = "as replica identity" in d.expected.message and not d.actual.sqlstate
     return is_accepted and not d.session.require("SELECT 1 FROM pg_publication")

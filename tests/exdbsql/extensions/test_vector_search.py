@@ -192,7 +192,7 @@ def test_the_cache_is_counted_and_evicted(con, monkeypatch):
 
 
 def test_the_example_of_the_manual():
-    page = (Path(__file__).parents[3] / "docs/reference/vectors.md").read_text(encoding="utf-8")
+    page = (Path(__file__).parents[3] / "docs/reference/search.md").read_text(encoding="utf-8")
     with closing(exdbsql.connect()) as con:
         cursors = [con.execute(line) for line in page.partition("```sql")[2].partition("```")[0].strip().splitlines()]
         assert [row[0] for row in cursors[-1]] == [1, 3]
