@@ -6,8 +6,6 @@ code also differ in speed, so each section starts its processes several times.
 
 import argparse
 import compileall
-import re
-import subprocess
 from collections import defaultdict
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -20,31 +18,10 @@ from statistics import median
 from compare_work import SECTIONS, Rounds, Section
 from report import duration, header, machine, ratio, report, row
 from rounds import turns
-
-ROOT = Path(__file__).resolve().parent.parent
-PACKAGES = ("cluster", "engine", "schema", "shell")
-"""The folders to which the package `exdbsql` has links."""
+from versions import PACKAGES, ROOT, extract, releases
 
 Pair = tuple[float, float]
 """The seconds of the base and of the working tree in one round."""
-
-
-def latest_release() -> str:
-    guide = (ROOT / "docs/reference/upgrading.md").read_text(encoding="utf-8")
-    return str(re.findall(r"(?m)^\| [\d.]+ \| `([0-9a-f]+)`", guide)[-1])
-
-
-def extract(commit: str) -> Path:
-    """Return a folder with the source of a commit. It stays, so that later runs find its bytecode."""
-    command = ["git", "rev-parse", "--verify", "--end-of-options", f"{commit}^{{commit}}"]
-    found = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
-    if found.returncode:
-        raise SystemExit(f"{commit} is not a commit of this repository")
-    folder = ROOT / ".venv/compared" / found.stdout.strip()
-    folder.mkdir(parents=True, exist_ok=True)
-    archive = subprocess.check_output(["git", "archive", folder.name, "exdbsql", *PACKAGES], cwd=ROOT)
-    subprocess.run(["tar", "-xC", folder], input=archive, check=True)
-    return folder
 
 
 def alternate(base: Rounds, tree: Rounds, seconds: float) -> list[Pair]:
@@ -83,7 +60,7 @@ def compare(section: Section, source: Path, starts: int, seconds: float) -> Iter
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("sections", nargs="*", help=f"any of {', '.join(SECTIONS)}; by default all")
-    parser.add_argument("--base", default=latest_release(), help="the commit; by default the latest release")
+    parser.add_argument("--base", default=list(releases())[-1], help="the commit; by default the latest release")
     parser.add_argument("--starts", type=int, default=3, help="how often the processes are started")
     parser.add_argument("--seconds", type=float, default=5, help="time for each workload in each start")
     options = parser.parse_args()

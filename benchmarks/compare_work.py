@@ -17,6 +17,7 @@ import psycopg
 import statements
 from report import cluster_name
 from servers import exdbsql_nodes, run_together
+from versions import program
 
 import exdbsql
 
@@ -33,16 +34,8 @@ BATCHES = 20
 DISK_ROWS = 50_000
 
 
-def program(source: Path, code: str) -> list[str]:
-    """Python's arguments to run `code` with the exdbsql in `source`."""
-    paths = [str(source), str(Path(__file__).parent), str(Path(sys.prefix, "released"))]
-    check = "import exdbsql; assert exdbsql.__file__.startswith(sys.path[0])"
-    return ["-c", f"import sys; sys.path[:0] = {paths!r}; {check}; {code}"]
-
-
 def serve(stack: ExitStack, source: Path, nodes: int = 1, flush: bool = False) -> list[str]:
-    command_line = program(source, "from exdbsql.shell.cli import main; main()")
-    return stack.enter_context(exdbsql_nodes(nodes, flush, program=command_line, memory="2GB"))
+    return stack.enter_context(exdbsql_nodes(nodes, flush, program=program(source), memory="2GB"))
 
 
 def connect(stack: ExitStack, source: Path, flush: bool = False) -> psycopg.Connection:

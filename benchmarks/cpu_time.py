@@ -25,11 +25,15 @@ class Measurement(NamedTuple):
     first_ms: float = 0
 
 
-def child_server() -> int:
-    """The process ID of the only exdbsql server that this thread has started."""
+def child_servers() -> list[int]:
+    """The process IDs of the exdbsql servers that this thread has started."""
     children = Path("/proc/thread-self/children").read_text(encoding="ascii").split()
-    (pid,) = (pid for pid in children if b"\0serve\0" in Path("/proc", pid, "cmdline").read_bytes())
-    return int(pid)
+    return [int(pid) for pid in children if b"\0serve\0" in Path("/proc", pid, "cmdline").read_bytes()]
+
+
+def child_server() -> int:
+    (pid,) = child_servers()
+    return pid
 
 
 def used_ms(pid: int) -> float:

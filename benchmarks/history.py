@@ -15,11 +15,11 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 import psycopg
-from compare import extract
 from pgbench import BALANCES, find_pgbench, rate
 from report import cluster_name, header, ratio, report, row
 from rounds import ROUND_S
 from servers import exdbsql_nodes, run_together, until
+from versions import extract, program
 
 import exdbsql
 
@@ -85,11 +85,8 @@ def restore_s(archive: Path, folder: Path, to: datetime | None) -> float:
 
 def measure(nodes: int, folder: Path, options: argparse.Namespace) -> dict[str, str]:
     archive, command = folder / "archive", [find_pgbench(), "-n", "-M", "prepared", "-T", options.seconds]
-    start = (
-        f"import sys; sys.path.insert(0, {str(extract(options.base))!r}); from exdbsql.shell.cli import main; main()"
-    )
     with ExitStack() as stack:
-        kinds = {"program": ("-c", start)}, {}, {"sections": f'[archive]\nurl = "{archive}"\n'}
+        kinds = {"program": program(extract(options.base))}, {}, {"sections": f'[archive]\nurl = "{archive}"\n'}
         *_, urls = servers = [stack.enter_context(exdbsql_nodes(nodes, flush=True, **kind)) for kind in kinds]
         for one in servers:
             run_together([[command[0], "-i", "-s", options.scale, one[-1]]])

@@ -36,9 +36,11 @@ BRIEFLY = "--scale 1 --rounds 1 --seconds 1"
 SECTIONS = {
     "pgbench": Section("pgbench.py", f"{BRIEFLY} --clients 8"),
     "flushed": Section("pgbench.py --flush", f"{BRIEFLY} --clients 1"),
-    "single": Section("pgbench.py --nodes 1 --cluster --scripts TPC-B", f"{BRIEFLY} --clients 8"),
+    "single": Section("pgbench.py --nodes 1 --cluster --standalone --scripts TPC-B", f"{BRIEFLY} --clients 8"),
     "standbys": Section(STANDBYS, f"{BRIEFLY} --clients 3"),
     "delayed": Section(f"{STANDBYS} --delay-ms 2", f"{BRIEFLY} --clients 3"),
+    "release": Section("pgbench.py --flush --nodes 3 --base 0.3.0 --clients 3 12 --rounds 5", f"{BRIEFLY} --clients 3"),
+    "kinds": Section("table_kinds.py", "--nodes 2 --rounds 1 --seconds 1"),
     "calls": Section("calls.py", "--transactions 20"),
     "round-trips": Section("round_trips.py", "--rounds 1"),
     "sysbench": Section("sysbench.py", "--rounds 1 --seconds 1 --threads 1"),
@@ -64,29 +66,43 @@ SECTIONS = {
 
 
 class Headline(NamedTuple):
-    """A line of the summary. `rows` is a pattern for the title of a table, a colon and the name of a row."""
+    """A line of the summary. `rows` is a pattern for the title of a table, a colon and the name of a row.
+
+    The README shows the lines that have a `readme_title`.
+    """
 
     title: str
     peer: str
     section: str
     rows: str = ""
+    readme_title: str = ""
 
 
 HEADLINES = [
-    Headline("pgbench, select-only", "PostgreSQL", "pgbench", ": Select-only"),
+    Headline("pgbench, select-only", "PostgreSQL", "pgbench", ": Select-only", "Reads by key (pgbench)"),
     Headline("pgbench, TPC-B", "PostgreSQL", "pgbench", ": TPC-B"),
-    Headline("pgbench, TPC-B on a cluster of one", "PostgreSQL", "single", ": TPC-B"),
+    Headline("pgbench, TPC-B on a cluster of one", "A standalone server", "single", ": TPC-B"),
     Headline("pgbench, TPC-B with flushed commits", "PostgreSQL", "flushed"),
-    Headline("pgbench, TPC-B with flushed commits", "PostgreSQL with standbys", "standbys"),
+    Headline(
+        "pgbench, TPC-B with flushed commits", "PostgreSQL with standbys", "standbys", "", "Durable writes (TPC-B)"
+    ),
     Headline("The same with 2 ms between servers", "PostgreSQL with standbys", "delayed"),
     Headline("sysbench OLTP", "Galera", "sysbench"),
-    Headline("Django requests, database time only", "PostgreSQL", "django", "^Median"),
+    Headline(
+        "Django requests, database time only", "PostgreSQL", "django", "^Median", "Django requests, database time"
+    ),
     Headline("The same in the first round", "PostgreSQL", "django", "^First"),
-    Headline("Statements on 200,000 rows, server CPU", "PostgreSQL", "statements"),
+    Headline(
+        "Statements on 200,000 rows, server CPU",
+        "PostgreSQL",
+        "statements",
+        "",
+        "100 statements on 200,000 rows, CPU time",
+    ),
     Headline("Loading with INSERT ... SELECT", "PostgreSQL", "memory", ": Load"),
     Headline("GIN and GiST indexes", "PostgreSQL", "search"),
     Headline("PL/pgSQL and triggers", "PostgreSQL", "routines"),
-    Headline("Embedded, native driver", "sqlite3", "embedded"),
+    Headline("Embedded, native driver", "sqlite3", "embedded", "", "Embedded in Python"),
 ]
 
 
@@ -107,15 +123,20 @@ def write_block(path: Path, name: str, text: str) -> None:
     path.write_text(page, encoding="utf-8")
 
 
-def ratios(text: str) -> Iterator[tuple[str, str, float]]:
-    """Yield the row, the series and the value of each cell in a column "Ratio". Rows are named as in `Headline`."""
+def table_rows(text: str) -> Iterator[tuple[list[str], list[str]]]:
+    """Yield the titles of the columns and the cells for each row of each table."""
     for table in re.findall(r"(?:^\|.*\n)+", text, re.MULTILINE):
         titles, _, *rows = ([cell.strip() for cell in line.split("|")[1:-1]] for line in table.splitlines())
-        for cells in rows:
-            for column, (title, cell) in enumerate(zip(titles, cells, strict=True)):
-                if title == "Ratio" and cell and cells[0] != MEAN:
-                    series = titles[column - 1] if titles[column - 1] in SERIES else SERIES[0]
-                    yield f"{titles[0]}: {cells[0]}", series, float(cell)
+        yield from ((titles, cells) for cells in rows)
+
+
+def ratios(text: str) -> Iterator[tuple[str, str, float]]:
+    """Yield the row, the series and the value of each cell in a column "Ratio". Rows are named as in `Headline`."""
+    for titles, cells in table_rows(text):
+        for column, (title, cell) in enumerate(zip(titles, cells, strict=True)):
+            if title == "Ratio" and cell and cells[0] != MEAN:
+                series = titles[column - 1] if titles[column - 1] in SERIES else SERIES[0]
+                yield f"{titles[0]}: {cells[0]}", series, float(cell)
 
 
 def summarize(page: Path) -> Iterator[tuple[Headline, list[Spread | None]]]:
@@ -134,6 +155,20 @@ def _cell(spread: Spread | None) -> str:
     return mean if spread.lowest == spread.highest else f"{mean} ({ratio(spread.lowest)} to {ratio(spread.highest)})"
 
 
+def readme_table(page: Path) -> Iterator[str]:
+    yield from (row("Work", "Measure", *SERIES), "|---|---|--:|--:|")
+    for headline, spreads in summarize(page):
+        if headline.readme_title:
+            means = (ratio(spread.mean) if spread else "" for spread in spreads)
+            yield row(headline.readme_title, f"Speed relative to {headline.peer}", *means)
+    gaps = {cells[0]: cells[1] for titles, cells in table_rows(read_block(page, "faults")) if titles[0] == "Fault"}
+    worst = max(gaps.values(), key=lambda gap: float(gap.removeprefix("over ")))
+    times = f"{gaps['Kill, leader']} s ({worst} s)"
+    yield row(
+        f"Recovery from a killed leader (from the worst of {len(gaps)} faults)", "Time without commits", "", times
+    )
+
+
 def write_summary(root: Path) -> None:
     summary = list(summarize(root / PAGE))
     lines = [row("Work", "Relative to", *SERIES), "|---|---|---|---|"]
@@ -142,8 +177,8 @@ def write_summary(root: Path) -> None:
         lines.append(
             f"\nA server's memory is up to **{max(sizes):.1f}** times the size of the same table on PostgreSQL's disk."
         )
-    for path in (PAGE, README):
-        write_block(root / path, "summary", "\n".join(lines))
+    write_block(root / PAGE, "summary", "\n".join(lines))
+    write_block(root / README, "summary", "\n".join(readme_table(root / PAGE)))
     chart = draw([(headline.title, headline.peer, spreads) for headline, spreads in summary], SERIES)
     (root / CHART).write_text(chart, encoding="utf-8")
 

@@ -3,6 +3,7 @@
 import os
 import platform
 import sys
+import sysconfig
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from statistics import geometric_mean
@@ -22,7 +23,10 @@ def machine() -> str:
     cpuinfo = Path("/proc/cpuinfo")
     lines = cpuinfo.read_text(encoding="utf-8").splitlines() if cpuinfo.exists() else []
     names = (line.partition(":")[2].strip() for line in lines if line.startswith("model name"))
-    return f"{os.cpu_count()} cores of {next(names, platform.machine())}, Python {platform.python_version()}"
+    build = (
+        "optimized" if "--enable-optimizations" in (sysconfig.get_config_var("CONFIG_ARGS") or "") else "unoptimized"
+    )
+    return f"{os.cpu_count()} cores of {next(names, platform.machine())}, {build} Python {platform.python_version()}"
 
 
 def report(method: str, *tables: Iterable[str]) -> None:

@@ -36,12 +36,21 @@ def test_the_summary_has_the_mean_and_the_range_of_each_cluster(publish, copy):
     table = importlib.import_module("report").comparison("Rate", ["PostgreSQL", *publish.SERIES], rates, is_rate=True)
     publish.write_block(copy / publish.PAGE, "pgbench", "\n".join(table))
     publish.write_summary(copy)
-    lines = publish.read_block(copy / publish.README, "summary").splitlines()
+    lines = publish.read_block(copy / publish.PAGE, "summary").splitlines()
     assert lines[2:4] == [
         "| pgbench, select-only | PostgreSQL | **1.00** (0.25 to 4.00) | **0.50** |",
         "| pgbench, TPC-B | PostgreSQL | **0.10** | **0.20** |",
     ]
     assert {"pgbench, TPC-B", "0.10", "0.20"} <= set(ElementTree.parse(copy / publish.CHART).getroot().itertext())
+
+
+def test_the_readme_has_six_figures_with_the_worst_recovery(publish, copy):
+    gaps = "| Fault | Gap |\n|---|---|\n| Kill, leader | 0.50 |\n| Pause | over 15.0 |\n| Cut | 3.00 |"
+    publish.write_block(copy / publish.PAGE, "faults", f"{gaps}\n\n| Rate | Ours |\n|---|---|\n| Pause | 99 |")
+    publish.write_summary(copy)
+    rows = [cells for _, cells in publish.table_rows(publish.read_block(copy / publish.README, "summary"))]
+    assert len(rows) == 6
+    assert rows[-1][-1] == "0.50 s (over 15.0 s)"
 
 
 @pytest.mark.parametrize("status", [0, 1, 77])
