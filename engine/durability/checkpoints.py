@@ -87,6 +87,7 @@ class Checkpoints:
     ) -> None:
         self.is_under_way = self._is_beginning = False
         self._log, self._database, self._content, self._saves_disk = log, database, content, saves_disk
+        log.may_pad = lambda: database.has_level_4() and not database.disk.reserve.is_nearly_full
         self._rest: tuple[CheckpointFile, Generator[bytes, None, None]] | None = None
         self._writing = new_lock()
         self._written_for = self._quiet_calls = 0

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from exdbsql.engine.log import wal
+from exdbsql.engine.log.padding import unpadded_size
 from exdbsql.engine.log.wal import _AHEAD, _FRAME, _HEADER, _MARK, _end_of_damage, _record_at
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
@@ -39,27 +40,33 @@ def verify_file(path: Path, format_version: int, size: int, step_bytes: int) -> 
         raise OperationalError(f"{path} is damaged at byte {end}", sqlstate=DATA_CORRUPTED)
 
 
-def stretches(path: Path) -> Iterator[Stretch]:
-    """Yield all that follows the header of a file."""
-    if path.stat().st_size <= (start := _HEADER.size):
+def stretches(path: Path, *, is_last_segment: bool = False) -> Iterator[Stretch]:
+    """Yield all that follows the header of a file, except the padding of the last segment."""
+    size = unpadded_size(path) if is_last_segment else path.stat().st_size
+    if size <= (start := _HEADER.size):
         return
     with path.open("rb") as file, mmap(file.fileno(), 0, access=ACCESS_READ) as data:
-        while start < len(data):
+        while start < size:
             if (record := _record_at(data, start)) is not None:
                 found = Stretch(start, start + _AHEAD + len(record), record)
             else:
-                end = _end_of_damage(data, start)
-                record = _corrected(bytearray(data[start:end])) if _AHEAD < end - start <= _CANDIDATES // 8 else None
+                end = _end_of_damage(data, start, size)
+                record = _corrected(data, start, end)
+                if record is None and end > size:
+                    record = _corrected(data, start, end := size)
                 found = Stretch(start, end, record, record is not None)
             yield found
             start = found.end
 
 
-def _corrected(framed: bytearray) -> bytes | None:
+def _corrected(file: mmap, start: int, end: int) -> bytes | None:
     """Undo one changed bit, or one changed byte of a short record.
 
     The CRC is linear, so its difference is the CRC of the change alone. Running it backwards finds the place.
     """
+    if not _AHEAD < end - start <= _CANDIDATES // 8:
+        return None
+    framed = bytearray(file[start:end])
     data = framed[: _FRAME.size] + framed[_AHEAD:]
     difference = zlib.crc32(data) ^ int.from_bytes(framed[_FRAME.size : _AHEAD])
     if difference.to_bytes(4).count(0) < 3:  # otherwise the checksum itself has changed

@@ -25,6 +25,8 @@ Rules:
 4. A checkpoint becomes valid when it is renamed, after it is complete and synced. Only then are older files deleted. An
    unfinished checkpoint is deleted if the log needs its space. Its table files are valid and deleted with it.
 5. A killed process leaves data and file names that were never synced. Recovery syncs both before it relies on them.
+6. The last segment may end in padding, which later records overwrite. Padding anywhere else falls under rule 2. Recovery
+   cuts off all that follows the last record and syncs, so no part of a discarded write can follow a new record.
 
 :mod:`exdbsql.engine.log.redo` defines the contents of the records.
 """
@@ -47,6 +49,7 @@ from typing import Final
 from exdbsql.engine.disk.reserve import BALLAST
 from exdbsql.engine.log import lock_file
 from exdbsql.engine.log.counters import LogCounters
+from exdbsql.engine.log.padding import padding_after, unpadded_size
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.files.disk_sync import make_folder, open_folder, sync_data, sync_file, sync_folder
@@ -115,10 +118,11 @@ class WriteAheadLog:
         folder: the data directory.
         format_version: the record format.
         end: the total bytes appended since the log was opened.
-        size: the bytes in the segments that recovery would read.
+        size: the bytes in the segments that recovery would read, without padding.
         checkpoint_size: the bytes in the newest checkpoint.
         unfinished_bytes: those in the checkpoint that is being written.
         make_room: see :meth:`exdbsql.engine.disk.reserve.Reserve.release`.
+        may_pad: tells whether the segment may be preallocated now.
         table_files: the folder and the inventory of that checkpoint, or None. Its first record must have been read.
         on_gap: if set, a damaged record is read as `GAP`, and this function gets its file and a description.
     """
@@ -139,6 +143,7 @@ class WriteAheadLog:
         self.format_version = format_version
         self.size = self.checkpoint_size = self.unfinished_bytes = 0
         self.make_room: Callable[[int, bool], bool] = lambda size, can_wait: False
+        self.may_pad: Callable[[], bool] = bool
         self.table_files: tuple[Path, bytes] | None = None
         self.on_gap: Callable[[Path, str], None] | None = None
         self._number = self._number_read = 0
@@ -147,7 +152,8 @@ class WriteAheadLog:
         self.end = 0
         self._synced = 0
         self._file = -1
-        self._length = 0
+        self._length = self._padded_length = 0
+        self._has_remains = False
         self._syncing = new_lock()
         self._failure: OperationalError | None = None
         self._refused_until = 0.0
@@ -189,7 +195,7 @@ class WriteAheadLog:
         try:
             newest = max(self._numbers(_CHECKPOINT))
             segments = [self._path(number, _SEGMENT) for number in self._numbers(_SEGMENT) if number >= newest]
-            return self._path(newest, _CHECKPOINT).stat().st_size, sum(path.stat().st_size for path in segments)
+            return self._path(newest, _CHECKPOINT).stat().st_size, sum(map(unpadded_size, segments))
         except (OSError, ValueError):  # reading them reports the cause
             return 0, 0
 
@@ -229,7 +235,7 @@ class WriteAheadLog:
                 elif number < newest or (self.on_gap and end and (number, end) < synced) or _was_synced(path, end):
                     yield self._gap(path, end)
                 else:
-                    self._on_torn_write(path, end)
+                    self._on_tail(path, end)
                     break
             self.size += path.stat().st_size
         if (newest, end) < synced:
@@ -297,11 +303,11 @@ class WriteAheadLog:
     def _on_lost_end(self, path: Path, what: str) -> None:
         log.error("%s: %s; committed transactions may have been lost", path, what)
 
-    def _on_torn_write(self, path: Path, length: int) -> None:
-        """Drop what a crash has left unfinished. Nobody was told that it had succeeded."""
+    def _on_tail(self, path: Path, length: int) -> None:
+        """Drop the padding, and what a crash has left unfinished. Nobody was told that it had succeeded."""
         try:
-            torn = path.stat().st_size - length
-            log.warning("%s: discarding an incomplete write in the last %d bytes", path, torn)
+            if (torn := unpadded_size(path) - length) > 0:
+                log.warning("%s: discarding an incomplete write in the last %d bytes", path, torn)
             os.truncate(path, length)
         except OSError as problem:
             raise io_error(path, problem) from problem
@@ -327,17 +333,19 @@ class WriteAheadLog:
         data = framed(record, max(length - (self.end - self._synced), 0))
         grown = length + len(data), self.size + len(data), self.end + len(data)
         try:
-            status = os.fstat(self._file)
-            if status.st_nlink == 0:
-                self._refuse_where_removed(status)
-            if status.st_size != length:  # an earlier call was refused half-way
-                os.ftruncate(self._file, length)
+            if _is_unlinked(self._file):
+                self._refuse_where_removed()
+            if self._has_remains:
+                self._truncate(length)
             self._write(data, length)
+            if grown[0] > self._padded_length:
+                self._pad(grown[0], len(data))
             self._length, self.size, self.end = grown
             self._refused_until = 0.0
             self.counters.records += 1
             self.counters.record_bytes += self._length - length
         except BaseException as problem:
+            self._has_remains = True
             self._take_back(length)
             if isinstance(problem, OSError):
                 is_full, checkpoint = file_sqlstate(problem) == states.DISK_FULL, self._checkpoint
@@ -371,10 +379,10 @@ class WriteAheadLog:
                 f"the database in {self.folder} has been closed", sqlstate=states.CONNECTION_DOES_NOT_EXIST
             )
 
-    def _refuse_where_removed(self, status: os.stat_result) -> None:
+    def _refuse_where_removed(self) -> None:
         """The segment has no name, as far as the file system counts them, which some do not."""
         path = self._path(self._number, _SEGMENT)
-        if path.exists() and os.path.samestat(path.stat(), status):
+        if path.exists() and os.path.samestat(path.stat(), os.fstat(self._file)):
             return
         way = (
             "All rows are still in memory. Export them with COPY ... TO before this process exits."
@@ -393,11 +401,20 @@ class WriteAheadLog:
         while written < len(data):
             written += write_at(self._file, memoryview(data)[written:], place + written)
 
+    def _pad(self, end: int, record_bytes: int) -> None:
+        if (padding := padding_after(end, record_bytes)) and self.may_pad():
+            with contextlib.suppress(OSError):  # the record does not need it
+                self._padded_length = end + write_at(self._file, padding, end)
+
+    def _truncate(self, length: int) -> None:
+        os.ftruncate(self._file, length)
+        self._padded_length, self._has_remains = 0, False
+
     def _take_back(self, length: int) -> None:
         """Shorten the segment; further interrupts meanwhile only start this again."""
         while True:
             try:
-                os.ftruncate(self._file, length)
+                self._truncate(length)
                 return
             except OSError:  # the next record tries again
                 return
@@ -453,10 +470,10 @@ class WriteAheadLog:
             self._failure = failure
 
     def _trim(self) -> None:
-        """Remove what a refused write has left behind the last record."""
+        """Remove the padding, or what a refused write has left behind the last record."""
         try:
             if os.fstat(self._file).st_size != self._length:
-                os.ftruncate(self._file, self._length)
+                self._truncate(self._length)
         except OSError as problem:
             raise io_error(self._path(self._number, _SEGMENT), problem) from problem
 
@@ -524,7 +541,7 @@ class WriteAheadLog:
                 length = _HEADER.size
                 sync_file(file)
                 sync_names()
-            self._file, self._number, self._length = file, number, length
+            self._file, self._number, self._length, self._padded_length = file, number, length, 0
         except BaseException as problem:
             if file >= 0:
                 os.close(file)
@@ -544,7 +561,7 @@ class WriteAheadLog:
 
     def forget_before(self, number: int) -> None:
         """Delete the files that a completed checkpoint supersedes."""
-        self.size = sum(self._path(n, _SEGMENT).stat().st_size for n in self._numbers(_SEGMENT) if n >= number)
+        self.size = sum(self._path(n, _SEGMENT).stat().st_size for n in range(number, self._number)) + self._length
         self.checkpoint_size = self._path(number, _CHECKPOINT).stat().st_size
         for suffix in (_SEGMENT, _CHECKPOINT, _CHECKPOINT + _UNFINISHED):
             for former in self._numbers(suffix):
@@ -606,8 +623,9 @@ class LogReader(WriteAheadLog):
     def _on_lost_end(self, path: Path, what: str) -> None:
         raise self._damaged(path, what)
 
-    def _on_torn_write(self, path: Path, length: int) -> None:
-        self.warnings.append(f"{path}: the last write, at byte {length}, is incomplete; recovery would discard it")
+    def _on_tail(self, path: Path, length: int) -> None:
+        if not length or unpadded_size(path) > length:
+            self.warnings.append(f"{path}: the last write, at byte {length}, is incomplete; recovery would discard it")
 
     def _newest_checkpoint(self) -> Path:
         return self._path(max(self._numbers(_CHECKPOINT), default=0), _CHECKPOINT)
@@ -755,6 +773,14 @@ def _unusable(folder: Path, problem: OSError) -> OperationalError:
     return io_error(Path(problem.filename or folder), problem, hint)
 
 
+def _is_unlinked(file: int) -> bool:
+    """After an ``fstat``, Linux gives the next write a new timestamp, which a sync may have to store."""
+    try:
+        return os.readlink(b"/proc/self/fd/%d" % file).endswith(b" (deleted)")
+    except OSError:
+        return os.fstat(file).st_nlink == 0
+
+
 def _format_of(path: Path) -> int:
     """The format in a file's header, or 0."""
     with contextlib.suppress(OSError), path.open("rb") as file:
@@ -789,7 +815,7 @@ def _records(path: Path, wanted: int) -> Iterator[tuple[bytes | None, int]]:
                 if len(record) != length or not _is_whole(frame, record):
                     yield None, place
                     with mmap(file.fileno(), 0, access=ACCESS_READ) as data:
-                        following = _end_of_damage(data, place)
+                        following = _end_of_damage(data, place, unpadded_size(path))
                     if following != place + _AHEAD + length:
                         yield None, place
                     place = file.seek(following)
@@ -807,10 +833,10 @@ def _record_at(data: mmap, start: int) -> bytes | None:
     return None
 
 
-def _end_of_damage(data: mmap, start: int) -> int:
+def _end_of_damage(data: mmap, start: int, unpadded: int) -> int:
     """The stated length counts if it is plausible, because a value in the record may look like another record."""
     end = start + _AHEAD + _length_of(_MARK + data[start + len(_MARK) : start + _AHEAD])
-    if end == len(data) or data[end : end + len(_MARK)] == _MARK:
+    if end == len(data) or unpadded <= end < min(unpadded + _AHEAD, len(data)) or data[end : end + len(_MARK)] == _MARK:
         return end
     while (start := data.find(_MARK, start + 1)) >= 0:
         if _record_at(data, start) is not None:
@@ -832,9 +858,11 @@ def _was_synced(path: Path, place: int) -> bool:
     with path.open("rb") as file:
         file.seek(place)
         rest = file.read()
-    length = _length_of(rest[:_AHEAD])
-    if length >= 0 and _is_whole(rest[:_AHEAD], memoryview(rest)[_AHEAD : _AHEAD + length]):
-        return False  # a running database has completed the record since it was read
+    with path.open("rb") as file:  # again, because a writer can overtake a reader within the padding
+        file.seek(place)
+        length = _length_of(frame := file.read(_AHEAD))
+        if 0 <= length <= len(rest) and _is_whole(frame, file.read(length)):
+            return False  # a running database has completed the record since it was read
     found = rest.find(_MARK, 1)
     while found >= 0:
         frame, behind = rest[found : found + _AHEAD], found + _AHEAD

@@ -1,7 +1,7 @@
 """Reads what is left of a standalone database's checkpoint, table files and log, and lists what is not."""
 
 from bisect import bisect_left
-from collections.abc import Iterator, Sequence
+from collections.abc import Generator, Iterator, Sequence
 from itertools import pairwise
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -18,6 +18,7 @@ from exdbsql.engine.disk.rocks import BEYOND_KEYS, Rocks
 from exdbsql.engine.disk.saved_files import TABLE_FILE, Files, Inventory, restore_files
 from exdbsql.engine.log.damaged_records import stretches
 from exdbsql.engine.log.lock_file import read_synced_position
+from exdbsql.engine.log.padding import unpadded_size
 from exdbsql.engine.mvcc.dots.dot_space import DOT_KEYS, keyed_dots
 from exdbsql.engine.mvcc.encoding.layouts import Layouts
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -45,13 +46,16 @@ class ReadableFiles:
         self._has_manifest = True
         self._rows = 0
 
-    def _records(self, path: Path, effect: str = "") -> Iterator[bytes | None]:
-        for start, end, record, is_corrected in stretches(path):
+    def _records(self, path: Path, effect: str = "", *, is_last: bool = False) -> Generator[bytes | None, None, int]:
+        """Yield the records of a file, and return where they end."""
+        end = unpadded_size(path)
+        for start, end, record, is_corrected in stretches(path, is_last_segment=is_last):
             if record is None:
                 self._losses.append(f"{path}: bytes {start} to {end} are unreadable{effect}")
             elif is_corrected:
                 self._losses.append(f"{path}: one byte of the record at byte {start} was corrected by its checksum")
             yield record
+        return end
 
     def log(self) -> Iterator[bytes | None]:
         """Yield the records after the checkpoint, and None where some are lost."""
@@ -64,8 +68,8 @@ class ReadableFiles:
                 self._losses.append(f"{path} is missing{effect}")
                 yield None
                 continue
-            yield from self._records(path, effect)
-            if number == synced_segment and (size := path.stat().st_size) < synced_bytes:
+            size = yield from self._records(path, effect, is_last=number == last)
+            if number == synced_segment and size < synced_bytes:
                 self._losses.append(f"{path}: bytes {size} to {synced_bytes} are missing{effect}")
                 yield None
 

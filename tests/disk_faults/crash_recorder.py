@@ -16,6 +16,7 @@ from unittest.mock import patch
 
 from crash_states import ROOT, Directory, File, after_kill, after_power_cut, cached, walk, write_state
 
+from exdbsql.engine.log import padding
 from exdbsql.engine.log.wal import BALLAST, WORKING_TABLES
 
 SYNCS = ("fsync", "fdatasync")
@@ -58,6 +59,7 @@ class Recorder:
 
     def __enter__(self):
         self._stack.enter_context(without_syncs())
+        self._stack.enter_context(patch("exdbsql.engine.log.wal.padding_after", _early_padding))
         for name in (*SYNCS, *CHANGES):
             self._stack.enter_context(patch.object(os, name, partial(self._call, name, getattr(os, name))))
         return self
@@ -129,6 +131,11 @@ class Recorder:
         self._inodes[number] = (
             Directory(now) if is_synced else Directory(inode.durable, (*inode.changes, *changes.values()))
         )
+
+
+def _early_padding(end, _):
+    """A few commits both extend a segment and overwrite its padding."""
+    return padding.BYTE * (-end % 2048) if end > 60 else b""
 
 
 def _identity(target, parent=None):

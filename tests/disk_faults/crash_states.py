@@ -9,6 +9,7 @@ A *state* is a sorted tuple of (relative path, bytes), with None as the bytes of
 import shutil
 from itertools import compress, product
 from math import prod
+from os.path import commonprefix
 from random import Random
 from typing import NamedTuple
 
@@ -33,11 +34,12 @@ class File(NamedTuple):
         data, dropped = self.current, self.dropped
         if not dropped:
             return File((data,))
-        return File((data[: dropped.start] + bytes(len(dropped)) + data[dropped.stop :], data), dropped)
+        former = self.versions[0][dropped.start : dropped.stop].ljust(len(dropped), b"\0")
+        return File((data[: dropped.start] + former + data[dropped.stop :], data), dropped)
 
     def failed(self):
         """Linux marks pages as clean after a failed sync, so the next sync does not write them."""
-        return File(self.versions, range(len(self.versions[0]), len(self.current)))
+        return File(self.versions, range(len(commonprefix([self.versions[0], self.current])), len(self.current)))
 
     def outcomes(self):
         old, new = self.versions[0], self.current
@@ -45,9 +47,27 @@ class File(NamedTuple):
             return [old]
         blank = old[: len(new)].ljust(len(new), b"\0")
         dirty = [at for at in range(0, len(new), SECTOR) if new[at : at + SECTOR] != blank[at : at + SECTOR]]
-        holes = [new[:at] + blank[at : at + SECTOR] + new[at + SECTOR :] for at in dirty[:1] + dirty[-1:]]
+        holes = [_with_sectors(new, blank, [at]) for at in dirty[:1] + dirty[-1:]]
+        overwritten = [at for at in dirty if at + SECTOR <= len(old)]
+        for mask in _subsets(len(overwritten)):
+            holes.append(_with_sectors(old, new.ljust(len(old), b"\0"), compress(overwritten, mask)))
         torn = [new[: (len(old) + len(new)) // 2], new[:-1]] if len(new) > len(old) else []
         return list(dict.fromkeys([*self.versions, blank, *holes, *torn, new + old[len(new) :]]))
+
+
+def _subsets(count):
+    """Masks for all subsets of a few changes. Of more: each prefix, each change alone, and all but one."""
+    if count <= 3:
+        return product((False, True), repeat=count)
+    tests = [test for n in range(count) for test in (n.__gt__, n.__eq__, n.__ne__)]
+    return [*(map(test, range(count)) for test in tests), [True] * count]
+
+
+def _with_sectors(data, source, offsets):
+    mixed = bytearray(data)
+    for at in offsets:
+        mixed[at : at + SECTOR] = source[at : at + SECTOR]
+    return bytes(mixed)
 
 
 class Directory(NamedTuple):
@@ -67,14 +87,7 @@ class Directory(NamedTuple):
         return self
 
     def outcomes(self):
-        """All subsets of a few changes. Of more: each prefix, each change alone, and all but one."""
-        count = len(self.changes)
-        if count <= 3:
-            masks = product((False, True), repeat=count)
-        else:
-            tests = [test for n in range(count) for test in (n.__gt__, n.__eq__, n.__ne__)]
-            masks = [*(map(test, range(count)) for test in tests), [True] * count]
-        return [self._after(compress(self.changes, mask)) for mask in masks]
+        return [self._after(compress(self.changes, mask)) for mask in _subsets(len(self.changes))]
 
     def _after(self, changes):
         entries = dict(self.durable)

@@ -10,6 +10,7 @@ from crash_workload import DICTIONARY, SCHEMA, commit, committed, verified
 import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.durability.storage import Storage
+from exdbsql.engine.log import padding
 from exdbsql.engine.placement import settings
 from exdbsql.schema.types import column_batches
 
@@ -25,7 +26,7 @@ def opened(root, schema=DICTIONARY):
 
 
 def log_size(root):
-    return sum(len(path.read_bytes()[12:]) for path in sorted((root / FOLDER).glob("*.wal"))[-1:])
+    return sum(len(path.read_bytes()[12:].rstrip(padding.BYTE)) for path in sorted((root / FOLDER).glob("*.wal"))[-1:])
 
 
 def recover(root):

@@ -18,6 +18,7 @@ from exdbsim.checks import Violation
 from exdbsql.cluster.core.ready import Checkpoint, Save, Saved
 from exdbsql.engine.database import Database
 from exdbsql.engine.durability.table_files import close_disk
+from exdbsql.engine.log import padding
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.schema.dictionary import Dictionary
@@ -90,7 +91,13 @@ class FolderDisk:
             self.last_index = 0
         self.let_go()
         if power_fails:
-            os.truncate(path, length - self.rng.randrange(1, unsynced + 1))
+            torn_at = length - self.rng.randrange(1, unsynced + 1)
+            if torn_at % 2:
+                os.truncate(path, torn_at)
+            else:  # one sector of a preallocated segment stays as it was
+                with path.open("r+b") as file:
+                    file.seek(torn_at)
+                    file.write(padding.BYTE * (512 - torn_at % 512))
 
     def let_go(self) -> None:
         """Close the files as they are."""
