@@ -1,4 +1,4 @@
-"""Follows docs/reference/upgrading.md from the released version, while clients of both versions write."""
+"""Follows docs/guide/upgrade.md from the released version, while clients of both versions write."""
 
 import re
 import shlex
@@ -16,8 +16,9 @@ from exdbsql.cluster.features import VERSION
 
 pytestmark = pytest.mark.slow
 
-GUIDE = (released.ROOT / "docs" / "reference" / "upgrading.md").read_text(encoding="utf-8")
-SAVE, STATUS, LOAD, BACK_UP, ACTIVATE = re.findall(r"```sh\s+exdbsql (.*)", GUIDE)
+GUIDE = (released.ROOT / "docs" / "guide" / "upgrade.md").read_text(encoding="utf-8")
+NOTES = (released.ROOT / "docs" / "reference" / "upgrading.md").read_text(encoding="utf-8")
+STATUS, BACK_UP, ACTIVATE, SAVE, LOAD = re.findall(r"```sh\s+exdbsql (.*)", GUIDE)
 CLIENT = Path(__file__).with_name("upgrade_client.py").read_text(encoding="utf-8")
 NODES = range(3)
 SCHEMA = """
@@ -106,7 +107,7 @@ def check_rows(cluster, acknowledged, caches):
 
 
 def change_version(cluster, node, is_disk, wait_for_commits):
-    """Steps 1 to 5."""
+    """Steps 1 to 3."""
     if not is_disk:
         command(cluster, node, SAVE)
     assert cluster.terminate(node) == 0, cluster.log(node)
@@ -172,7 +173,7 @@ def test_downgrade_after_the_activation_is_refused_and_loses_nothing(tmp_path, s
         assert cluster.terminate(0) == 0
         cluster.upgraded -= {0}
         assert cluster.start(0).wait(30) != 0
-        assert message in cluster.log(0) and message in GUIDE
+        assert message in cluster.log(0) and message in NOTES
         cluster.upgraded |= {0}
         cluster.start(0)
         cluster.wait_ready(0)

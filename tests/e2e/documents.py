@@ -1,11 +1,11 @@
 """Runs what a document shows: fenced blocks of README.md and docs/, as a reader would type them.
 
 * ``console``: lines that start with ``$`` are commands of one shell session in one folder; the lines below a command
-  are its output, compared as doctest does with ELLIPSIS and NORMALIZE_WHITESPACE (no lines: not compared).
-  A command that ends in ``&`` goes to the background and is ended with the document, or by ``kill $!``.
+  are its output, compared as doctest does with ELLIPSIS and NORMALIZE_WHITESPACE (no lines: it must succeed).
+  A command that ends in ``&`` or ``& name=$!`` runs until ``kill $!``, ``kill $name`` or the end of the document.
 * ``python``: a program of its own; an ``output`` block right behind it is its standard output.
 * ``sql``: statements for an in-memory database of the document's own.
-* anything else (``text``, ``toml``, ``mermaid``) is not run.
+* anything else is not run here. The guide's ``sh`` and ``shell-session`` blocks have their own tests.
 """
 
 import doctest
@@ -55,6 +55,7 @@ class Session:
     folder: Path
     sockets: str
     background: list[subprocess.Popen[bytes]] = field(default_factory=list)
+    named: dict[str, subprocess.Popen[bytes]] = field(default_factory=dict)
     nodes_starting: list[str] = field(default_factory=list)
 
     def wait_until_ready(self, target: str) -> None:
@@ -91,21 +92,24 @@ class Session:
             "COLUMNS": "120",
         }
 
-    def command(self, line: str) -> str:
+    def command(self, line: str, *, may_fail: bool = False) -> str:
         """Run one command line; returns what it printed."""
-        if line.rstrip().endswith("&"):
-            self.start(line.rstrip().removesuffix("&"))
+        if job := re.fullmatch(r"(.*)&(?: (\w+)=\$!)?", line.rstrip()):
+            self.start(job[1])
+            self.named["$!"] = self.named[f"${job[2] or '!'}"] = self.background[-1]
             return ""
         while self.nodes_starting:
             self.wait_until_ready(self.nodes_starting.pop())
-        if kill := re.fullmatch(r"kill (-9 )?\$!", line):
-            self.background[-1].send_signal(signal.SIGKILL if kill[1] else signal.SIGTERM)
-            self.background[-1].wait(COMMAND_TIMEOUT_S)
+        if kill := re.fullmatch(r"kill (-9 )?(\$.*)", line):
+            for name in kill[2].split():
+                self.named[name].send_signal(signal.SIGKILL if kill[1] else signal.SIGTERM)
+                self.named[name].wait(COMMAND_TIMEOUT_S)
             return ""
         done = forked.run(
             words_of(line), cwd=self.folder, env=self.environment, stderr=subprocess.STDOUT, timeout=COMMAND_TIMEOUT_S
         )
-        return done.stdout  # which tells whether it was right
+        assert may_fail or done.returncode == 0, f"{line}: {done.stdout}"
+        return done.stdout
 
     def start(self, line: str) -> None:
         words = line.split()

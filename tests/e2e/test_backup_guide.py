@@ -1,4 +1,4 @@
-"""Follows the backup section of docs/reference/operations.md with real processes, and tries the commands' other cases."""
+"""Follows the backup section of docs/guide/failures.md with real processes, and tries the commands' other cases."""
 
 import shutil
 import threading
@@ -29,9 +29,9 @@ def run(folder, line, code=0):
 
 
 def guide(address):
-    text = (ROOT / "docs/reference/operations.md").read_text(encoding="utf-8")
+    text = (ROOT / "docs/guide/failures.md").read_text(encoding="utf-8")
     section = text.split("## Back up and restore")[1].split("\n## ")[0].replace("127.0.0.1:5500", address)
-    return [block[2].splitlines() for block in BLOCK.finditer(section)]
+    return [text.replace("$ ", "").splitlines() for language, text in BLOCK.findall(section) if language == "shell"]
 
 
 def cluster_id(cluster):

@@ -59,7 +59,7 @@ def follow(blocks: list[Block], name: str, folder: Path) -> None:
 def run_console(reader: Session, block: Block, where: str) -> None:
     for command, expected in commands_of(block):
         if command not in SET_UP and (not command.startswith("psql ") or shutil.which("psql")):
-            check_output(expected, reader.command(command), f"{where}: $ {command}")
+            check_output(expected, reader.command(command, may_fail=bool(expected)), f"{where}: $ {command}")
 
 
 def test_the_readme_names_all_set_up_commands() -> None:
