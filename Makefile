@@ -15,10 +15,11 @@ PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --
 export PYTHONDONTWRITEBYTECODE :=
 export PYTHONPYCACHEPREFIX := $(abspath $(VENV))/pycache
 
-.PHONY: demo check test lint types layers unit test-slow test-disk test-matrix test-threads install-clients test-clients test-postgresql-18 test-object-store test-applications test-integrations conformance compiled test-compiled soak bench bench-compare bench-cluster clean help
+.PHONY: demo docs check test lint types layers unit test-slow test-disk test-matrix test-threads install-clients test-clients test-postgresql-18 test-object-store test-applications test-integrations conformance compiled test-compiled soak bench bench-compare bench-cluster clean help
 
 help:
 	@echo "make demo           start three nodes and show SQL, replication, SCATTER and GATHER"
+	@echo "make docs           build the manual as a site in build/docs; a broken link is an error"
 	@echo "make check          run lint, type checks, import contracts and a subset of the tests"
 	@echo "make test           run lint, type checks, import contracts and all tests except the slow, system and soak tests"
 	@echo "make test-slow      run the tests that are too slow for make test; CI runs them too"
@@ -49,6 +50,12 @@ $(INSTALLED): pyproject.toml
 
 demo: $(INSTALLED)
 	@$(BIN)/python examples/demo.py
+
+docs: $(INSTALLED)
+	@$(PIP_INSTALL) --editable '.[docs]'
+	rm -rf build/docs build/doctrees
+	$(BIN)/python -m sphinx --quiet --fail-on-warning --nitpicky --doctree-dir build/doctrees docs build/docs
+	@echo "to read it: $(BIN)/python -m http.server --bind 127.0.0.1 --directory build/docs"
 
 # Fast tests from every layer. `make check` should take about a minute on two cores.
 CHECK_TESTS := \

@@ -11,7 +11,9 @@ from pathlib import Path
 from pygments.lexers import PostgresLexer, TextLexer
 
 project = "exdbsql"
-release = tomllib.loads((Path(__file__).parents[1] / "pyproject.toml").read_text(encoding="utf-8"))["project"]["version"]
+release = tomllib.loads((Path(__file__).parents[1] / "pyproject.toml").read_text(encoding="utf-8"))["project"][
+    "version"
+]
 
 extensions = ["myst_parser"]
 myst_heading_anchors = 6

@@ -16,8 +16,11 @@ from exdbsql.client.options import ClientOptions
 from exdbsql.cluster.parameters import SslParameters, TcpParameters
 from exdbsql.commands.configuration.setting_definitions import SETTINGS
 from exdbsql.daemon import config
+from exdbsql.schema.versioning.version import PACKAGE_VERSION
 from exdbsql.shell.cli import main
 from exdbsql.shell.render.settings import BY_NAME as SHELL_SETTINGS
+
+INDEX = ROOT / "docs/index.md"
 
 
 def prose_of(document):
@@ -45,7 +48,7 @@ def resolves(link, document):
     path, _, anchor = link.partition("#")
     target = document.parent / path if path else document
     if not anchor or not target.is_file():
-        return target.exists()
+        return target.is_file()  # The site cannot link to a folder.
     return anchors_of(target).count(anchor) == 1
 
 
@@ -98,9 +101,19 @@ def test_pages_that_source_files_name_exist():
     assert [page for page in named if not (ROOT / page).is_file()] == []
 
 
-def test_the_readme_links_to_every_page():
+def test_the_index_links_to_every_page():
     readme, *pages = DOCUMENTS
-    assert set(pages) - {ROOT / link for link in links_of(readme)} == set()
+    assert set(pages) - {INDEX.parent / link for link in links_of(INDEX)} == {INDEX}
+    assert "docs/index.md" in links_of(readme)
+
+
+def test_the_guide_can_be_read_in_an_hour():
+    pages = [INDEX, *(ROOT / "docs/guide").iterdir()]
+    assert sum(len(page.read_text(encoding="utf-8").split()) for page in pages) <= 10_000
+
+
+def test_the_readme_names_this_version():
+    assert f"This is version {PACKAGE_VERSION}." in prose_of(ROOT / "README.md")
 
 
 def test_a_missing_name_page_or_heading_is_detected():
