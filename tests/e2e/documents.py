@@ -149,7 +149,7 @@ def words_of(line: str) -> list[str]:
     words = shlex.split(line)
     tokens = shlex.shlex(line, posix=True, punctuation_chars=True)
     tokens.whitespace_split = True
-    if words[0] == "exdbsql" and list(tokens) == words and not set("$`\\") & set(line) and "|" not in words:
+    if words[0] == "exdbsql" and list(tokens) == words and not set("$`") & set(line) and "|" not in words:
         return [EXDBSQL, *words[1:]]
     return ["bash", "-c", line]  # which becomes the program, where it is one
 
