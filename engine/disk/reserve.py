@@ -7,6 +7,9 @@
    file system is nearly full. It shrinks for each write of the log or of a checkpoint that does not fit.
 4. RocksDB and recovery need their room in advance, as a *loan*. Another program may take it, so loans are small.
 5. A measurement is valid for `VALID_S`, and for `_VALID_BYTES` of log.
+
+The checkpoint counts as the tables in memory, but at most the last checkpoint and the log. Tables on disk count three
+times their size, from 768 kB up to 3/8 of ``disk_cache`` or 96 MB.
 """
 
 import logging

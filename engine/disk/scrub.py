@@ -2,6 +2,8 @@
 
 The first pass over a table file reads its blocks through RocksDB, without the block cache. It also notes a checksum of
 the whole file, which is all that later passes compute.
+
+Reads do not bypass the operating system's cache.
 """
 
 import zlib

@@ -1,4 +1,16 @@
-"""Encodes and reads backup files. docs/reference/backup.md specifies the format."""
+"""Encodes and reads backup files.
+
+Integers are big-endian::
+
+    header      "exdbsql backup", a newline, a zero byte, the format number (uint32)
+    each frame  section (int32), length (uint64), that many bytes of zlib-compressed MessagePack
+    trailer     -3 (int32), 32 (uint64), the SHA-256 of all preceding bytes
+
+The first frame has section -2 and holds ``[description, start-up schema, dictionary, sequences]``. The description is
+an encoded map of the fields of `BackupInfo`. Section -1 holds the replicated rows, and section N the rows of node N.
+Their frames are the chunks "rows", "dots" and "vector" of :mod:`exdbsql.engine.durability.image`, with the value
+encoding of :mod:`exdbsql.schema.types.codec`. A key with a dot and without a row is a tombstone.
+"""
 
 import hashlib
 import os

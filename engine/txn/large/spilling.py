@@ -5,6 +5,8 @@ A transaction is *bulk* once it has written `BULK_BYTES` to spilled buffers. Fro
 1. Without waiting locks, it locks no new keys or values. The commit finds a collision.
 2. Optimistic READ COMMITTED does not run its statements again after a conflict.
 3. SERIALIZABLE counts very many reads of one table as a scan.
+
+A load into a partitioned table has one write buffer for each leaf.
 """
 
 from collections.abc import Callable, Iterable
