@@ -3,6 +3,10 @@
 A follower that receives a large snapshot needs all entries that are committed meanwhile. Without them, it would need one
 snapshot after another. The backlog keeps them in spools, so the log in memory stays within its bounds. It is empty or
 ends at the log's base index. Safety does not depend on it: a follower whose entries are gone receives a snapshot.
+
+It may grow to four times the log's bounds, or to the size of the follower's snapshot. A durable node keeps it in
+temporary files and allows 1 GiB more. A node can therefore join under load if it receives faster than the cluster
+writes.
 """
 
 from bisect import bisect_left

@@ -6,6 +6,8 @@ older copy. That node has lost votes and acknowledgements, so it recovers like a
 
 A node raises its watermark once its start is in the log, and when a peer connects or disconnects. Nodes store all
 watermarks in their membership files and send them first on each connection, so they precede any vote.
+
+A starting node waits up to 0.6 s for its connected peers to store its watermark before it is ready.
 """
 
 from __future__ import annotations

@@ -2,6 +2,18 @@
 
 The gate names what is allowed, and drops everything else. A new kind of message therefore does not pass until it has a
 rule here. Dropping is safe, because the protocol tolerates lost messages.
+
+Each node limits each site, here and in the transport and the leader:
+
+- Traffic: `BYTES_PER_S` after `BURST_BYTES`. A received frame adds 16 KiB, and a connection 2 MiB. Beyond the limit, the
+  node reads more slowly and refuses new connections.
+- A received frame: 16 MiB in an exchange, 4 MiB in the handshake, otherwise 256 KiB; about 200,000 lists or 2 million
+  values. Data that the site has not read: 64 MiB on a connection. Beyond these, the connections close.
+- Snapshots, FENCE and RECOVERY entries: 16 together, then one in 10 s.
+- A snapshot starts again after 5 minutes, plus 1 s for each 4 kB acknowledged. A full backlog drops these sites first.
+- Recorded verdicts: its last 64 on its own exchanges, and 64 on those of others.
+
+After a failed TLS connection, a site waits a random time, which grows up to 32 times `connectInterval`.
 """
 
 from collections import defaultdict

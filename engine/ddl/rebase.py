@@ -4,6 +4,9 @@
 this one has changed, so their private copies stay. Only the ids of new tables and sequences differ.
 
 Before the commit, `follow` merges unrelated changes into the private catalog instead, at the cost of these changes.
+
+`rebase` runs at the commit, after a change of a related object, of roles or of default privileges, and when both sides
+first take the same table ids.
 """
 
 from dataclasses import replace

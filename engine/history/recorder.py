@@ -11,6 +11,9 @@ The log cannot serve these readers: it has entries that certification aborts, an
 4. Recovery continues a run only if the files reach the place that the checkpoint or a "history" record names, and have
    no node-local commit that the log lacks.
 5. Times never decrease, and a clock of another node cannot move them beyond this node's.
+
+A small commit is encoded under the commit lock. A thread encodes a large one from a snapshot, and writes the files.
+While that thread is behind, a session waits before it commits many rows.
 """
 
 import logging

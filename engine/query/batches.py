@@ -1,6 +1,8 @@
 """Rewrites a change of one row into a change of many, for COPY and `executemany`.
 
 The parameters become the columns of a relation, as if the statement had a VALUES list with a row for each run.
+
+`executemany` runs separate statements if one could depend on the previous one.
 """
 
 from collections.abc import Callable, Sequence

@@ -1,4 +1,8 @@
-"""Runs and validates routines in the language SQL. The host plans each statement when it first runs."""
+"""Runs and validates routines in the language SQL. The host plans each statement when it first runs.
+
+A text is valid only in its dictionary. A running function therefore checks its body before it uses a new plan, and
+continues with the present body. A call follows its routine by OID.
+"""
 
 from __future__ import annotations
 

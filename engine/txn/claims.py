@@ -4,6 +4,8 @@ The keys of a functional index can depend on a node's outside data. Only the ori
 with the table, under its commit lock. Its entry has the log position of that check, and *claims* the row's keys.
 Certification compares these with the claims of the entries after that position, which the origin has not seen. Rows
 with identical values in the indexed columns also conflict, even if their origins have computed different keys.
+
+An entry aborts with 40001 if it needs claims beyond `KEPT_POSITIONS` or `KEPT_VALUES`.
 """
 
 from collections import deque

@@ -1,4 +1,7 @@
-"""Reads a large table in batches, for a scan that the table's cached lists cannot serve."""
+"""Reads a large table in batches, for a scan that the table's cached lists cannot serve.
+
+A sort, and a statement that calls volatile routines, still list all rows.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain

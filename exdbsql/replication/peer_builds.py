@@ -5,6 +5,8 @@ its plan and runs it in a thread. It then follows the commits until the entry cl
 entry when all members that answer are ready. Lost members (R19) take no part. Nor do sites, whose links may be slow.
 
 Nothing here can change an outcome. A node that misses the rehearsal builds when it applies the entry.
+
+A member discards its builds when the origin says so, disconnects before they are finished, or is silent for 30 seconds.
 """
 
 import logging

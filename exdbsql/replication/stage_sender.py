@@ -1,4 +1,7 @@
-"""Sends the parts of this node's large commits through the log, and discards abandoned stages (R17)."""
+"""Sends the parts of this node's large commits through the log, and discards abandoned stages (R17).
+
+Once other transactions have committed, the origin waits for the healthy members after each part. It waits for no site.
+"""
 
 import secrets
 from collections import deque

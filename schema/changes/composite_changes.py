@@ -2,6 +2,9 @@
 
 The values in a column are converted by position (`converts_to`), or by name for DROP ATTRIBUTE. Any other change of
 a stored type is refused.
+
+A value is a `Record` whose `Shape` refers to its type. The codec writes that type with each value, so decoding needs no
+dictionary. The domains of fields are checked by casts, and by an implicit CHECK of the table.
 """
 
 from collections.abc import Iterator

@@ -1,4 +1,7 @@
-"""The settings that a folder of :mod:`exdbsql.extensions` lists in its manifest."""
+"""The settings that a folder of :mod:`exdbsql.extensions` lists in its manifest.
+
+Functions and index searches read the value at each execution, so sessions with different values share a plan.
+"""
 
 from collections.abc import Callable
 from typing import Any

@@ -1,4 +1,9 @@
-"""What each folder of :mod:`exdbsql.extensions` provides, so that its modules can be loaded on first use."""
+"""What each folder of :mod:`exdbsql.extensions` provides, so that its modules can be loaded on first use.
+
+A lookup in a registry loads the folders that own one of its argument types. For a name that the core lacks, it also
+loads the built-in and installed folders that list the name. The result thus never depends on what was loaded before.
+The catalogs load all built-in and installed folders. Each folder has its own block of OIDs.
+"""
 
 import pkgutil
 from functools import cache

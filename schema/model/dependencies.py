@@ -18,6 +18,9 @@ The terms "id", "oid",
 "partition of" and "default of" only serve to find entries.
 
 `structural_terms` reads the fields of a definition. `textual_terms` parses its SQL text, so a delta carries its result.
+
+A lookup follows a new dictionary from the difference of the maps, so DDL does not maintain it. Snapshots store the
+textual one.
 """
 
 from collections.abc import Iterable, Iterator

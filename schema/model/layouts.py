@@ -5,6 +5,9 @@ The ID of a field of a composite value is its position, because only a rewrite o
 
 Layouts are no definitions. Digests, deltas and clients do not see them. Every node derives them from the DDL that it
 applies (:mod:`exdbsql.engine.ddl.layouts`), and snapshots and checkpoints carry them.
+
+A layout records the value that an added column has in older rows. A chain of digests proves that one layout descends
+from another. An exchange requires equal layouts.
 """
 
 import hashlib

@@ -3,6 +3,8 @@
 An OID is a hash of the object's kind and seed, so it is the same on all nodes. The seed is the stored name that the
 object had at its creation. The OIDs of members, such as constraints, also depend on the seed of their owner.
 `Dictionary.oids` has the seeds that differ from the current names (:mod:`exdbsql.schema.changes.oid_seeds`).
+
+Collisions are resolved only among relations.
 """
 
 from collections.abc import Mapping

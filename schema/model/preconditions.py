@@ -8,6 +8,9 @@
 6. The tables of a partition tree that it relies on have the same definitions, indexes, triggers and partitions.
 
 Facts are compared by value, through digests. Nodes therefore need no history, and a change that was undone is no conflict.
+
+A foreign key depends only on the referenced key. An index, a view and an owned sequence depend on all columns of their
+table. A new object gets the default privileges that its transaction saw.
 """
 
 import hashlib

@@ -6,6 +6,9 @@ the entry points of the database install one while they run.
 
 An entry point installs it in a copy of the caller's context variables. A finalizer may run a statement at any
 allocation, and Python 3.11 crashes if a context is changed while another change to it is in progress.
+
+A session has its own context variables, with an exact context and the DateStyle. Its statements copy the caller's only
+if the database has user-defined functions.
 """
 
 from collections.abc import Callable, Iterable

@@ -6,6 +6,8 @@ Two values conflict if each pair of their parts satisfies its operator. The set 
 A group consists of *chains*. Within a chain both ends of the spans ascend, so the spans that overlap a given one are
 neighbors. A span joins the first chain in which it fits. Disjoint spans thus form one chain, and a group has about as
 many chains as its spans are nested deep.
+
+A type takes part through the `span` method of its values and the `excludes` of its operator class.
 """
 
 from bisect import bisect_left

@@ -1,4 +1,8 @@
-"""The base class of the values of the types in :mod:`exdbsql.extensions`."""
+"""The base class of the values of the types in :mod:`exdbsql.extensions`.
+
+The codec stores the type's short name and PostgreSQL's binary format, so logs, checkpoints and clients decode a value
+without a dictionary. Text inside that format is stored as UTF-8, and sent in the client's encoding.
+"""
 
 from dataclasses import dataclass
 from typing import Any

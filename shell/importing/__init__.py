@@ -1,1 +1,6 @@
-"""``exdbsql import``. A source describes its contents as `steps`, and the loader runs them on the target."""
+"""``exdbsql import``. A source describes its contents as `steps`, and the loader runs them on the target.
+
+`sources` detects the format. `sqlite`, `mysql`, `postgresql` or `files` makes a `Plan`, which has definitions, rows in
+COPY's text format, and an `Omission` for whatever is left out. `loading` runs it through the driver, so the same code
+loads a folder and a cluster.
+"""

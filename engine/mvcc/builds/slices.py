@@ -2,6 +2,8 @@
 
 A call into C, such as a sort, keeps the GIL until it returns. A commit needs the GIL many times, so its delay is a
 multiple of the longest such call.
+
+Copying the keys of a table, growing a dict and a full garbage collection cannot be divided.
 """
 
 from bisect import bisect_left

@@ -2,6 +2,8 @@
 
 The first pass streams over pinned rows. Its result is in new key spaces, which vanish unless a table adopts them. An index
 needs no former values, because older snapshots derive those from the row versions.
+
+A move or a bulk commit of the table restarts its builds.
 """
 
 from collections.abc import Callable, Iterator

@@ -5,6 +5,8 @@
 3. A row must pass one permissive policy and all restrictive ones, for each command that applies.
 
 Plans are cached by role and ``row_security``, which are fields of the search path.
+
+Only a condition with ``set_config`` that reads no row can precede the policies.
 """
 
 from __future__ import annotations

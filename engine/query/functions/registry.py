@@ -4,6 +4,9 @@ The binder looks them up here, and ``pg_cast``, ``pg_operator``, ``pg_proc`` and
 To add some, write a `Module` in a folder of :mod:`exdbsql.extensions`, which is loaded on first use. The core modules
 are listed in :mod:`exdbsql.engine.query.functions.built_in`. Types are registered in
 :mod:`exdbsql.schema.types.registry`.
+
+The volatility of a `Function` governs constant folding, short forms, indexes and generated columns. `is_quick` allows a
+call in the server's event loop.
 """
 
 from __future__ import annotations

@@ -15,6 +15,10 @@
 5. The lists of one plan differ in length by at most a factor of `_SIZE_STEP`, because the length affects index choice.
 
 If the binder cannot use a list, or the sample has an error, the original text is planned.
+
+The first length of a short list of ``$n`` is also planned whole, because that plan may have a short form. `items` run
+as a set, `rows` as a loop, and `cases` as a dict lookup. `tuples` become a subquery for the row, and one for each
+column, which can use an index.
 """
 
 from __future__ import annotations

@@ -9,6 +9,9 @@ Sorts, groups and windows with an ordered input need only a part of it. An aggre
 input, but do not keep it, so series and subqueries hand their rows on to them.
 
 In the streaming form of a query, the client is such a reader too.
+
+Counts, sums, averages, extremes and variances keep one running state for each group. Correlated subqueries in a select
+list run after ORDER BY and LIMIT.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """Resolves the operators that :mod:`exdbsql.extensions` registers (PostgreSQL's manual, section 10.2).
 
 The binder asks here before it applies its own rules for an operator.
+
+This module answers only if an operand has a type of those folders, or if no operand has a type.
 """
 
 from collections.abc import Container, Sequence

@@ -4,6 +4,9 @@ A plan depends on every stored name that its binding looked up, whether or not a
 candidates earlier in the search path. It also depends on what these objects name, and a change depends on the tables that
 its foreign keys reach. A partitioned table needs all its partitions, and a partition the bounds under its ancestors.
 The system catalogs are data, and no dependency (:mod:`exdbsql.engine.query.ir.per_dictionary`).
+
+Any DDL outdates the few plans that record `ALL_NAMES`: those with ``satisfies_hash_partition``, some literals of
+regrole and regnamespace, a table's expression that reads the catalogs, or a user's object with a built-in name.
 """
 
 from collections.abc import Callable, Iterable, Iterator

@@ -6,6 +6,8 @@
 4. It then runs the AFTER step of the queued events (:mod:`.actions`).
 
 Between batches of rows, `spill` moves the work of steps 3 and 4 to disk.
+
+An action adds its own rows to the queue. Deferred events are an immutable list, which savepoints restore.
 """
 
 from collections import deque

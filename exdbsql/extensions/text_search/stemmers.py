@@ -2,6 +2,8 @@
 
 Release 2.2 has PostgreSQL's algorithms, and later ones stem some words differently. The stemmer's class is used
 directly, because the library's own lookup prefers PyStemmer, which may have other algorithms.
+
+A missing library raises ImportError, which passes through stored expressions and handlers. A session reports 58000.
 """
 
 import hashlib

@@ -2,6 +2,8 @@
 
 Each divides its input into *partitions* that fit, and that share no key. The algorithm for lists then handles one
 partition at a time. A *pair* is a key and a row.
+
+GROUP BY with running states, DISTINCT and set operations keep their first keys in memory.
 """
 
 from collections import Counter
