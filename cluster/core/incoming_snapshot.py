@@ -2,6 +2,8 @@
 
 Pieces may be lost, repeated or late. A leader may also start again at the same index, with the rows in another order.
 A repeated piece that differs from its first copy reveals that.
+
+The receiver decodes and stores each piece before it acknowledges it, and installs the result in one step.
 """
 
 from array import array

@@ -3,6 +3,9 @@
 - probe: one Append at a time, to find where the logs match.
 - replicate: Appends are pipelined, up to a limit.
 - snapshot: the follower needs compacted entries, so it first receives a snapshot, a few chunks at a time.
+
+The retransmission timeout doubles each time. Large Appends use a bulk connection. Later ones follow on it until those
+are acknowledged, which preserves order. During commits, a snapshot gets about 20 chunks or 384 KiB per tick.
 """
 
 from collections.abc import Iterator

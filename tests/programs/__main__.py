@@ -21,7 +21,14 @@ def parse():
     add = parser.add_argument
     add("first", type=int, nargs="?", default=1, help="the first seed")
     add("last", type=int, nargs="?", help="the last seed; default: the first")
-    add("--target", choices=[*servers.PLACES, "releases"], default="node", help="default: node")
+    add(
+        "--target",
+        choices=[*servers.PLACES, "releases"],
+        default="node",
+        help="node (default) or disk: a served durable node with a memory limit, and storage = auto or disk; "
+        "cluster: three such nodes with memory, disk and auto; releases: a release, whose folder this version "
+        "must then serve (16 seeds cover all combinations)",
+    )
     add("--commit", help="run the code of this commit instead of the working tree")
     add("--length", type=int, default=250, help="steps of a program (default: 250)")
     add("--stress", metavar="FEATURE", help="draw this function of features/ about half of the time")

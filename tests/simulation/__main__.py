@@ -4,14 +4,47 @@ python -m tests.simulation SEED           replay one seed, every message and eve
 python -m tests.simulation FIRST LAST     run these seeds; those that fail are told with the end of their dialogue
 python -m tests.simulation soak [FIRST]   run seeds until stopped (from a random one), and say so now and then
 
-The word "engine" at the end takes the real engine as the state machine, "definition" the real engine while its tables are
-altered and refer to each other, "migration" while they are converted and constrained, "columns" with snapshots by column;
-"exchange" plays scatter and gather, "durable" the same between nodes with real folders; "disks" has
-durable nodes only, which often die together; "scopes" random schedules of small clusters that change their members; "engine-disks" is the engine on
-durable nodes, "reads" has read marks, "leases" and "wildclocks" current reads, "regrets" changes of ranks that are taken back, "cramped" and "paced" long snapshots. Soaking takes a
-hundredth of each between the plain ones. After "exchange" or "durable" a rule can be named that is to be broken, e.g.
-"4711 exchange dots-of-rows-given-up"; any other word there lists them. "staged" and "staged-durable" run exchanges in
-many steps, and also accept a rule.
+A mode can follow the seeds. Without one, soak runs every mode for each hundredth seed.
+
+  engine, definition: The real engine as the state machine, without and with DDL
+  migration: Conversions and new constraints beside writes, and new tables on several nodes
+  builds: DDL that each node has built ahead fully, partly or not at all, beside writes to the same table
+  columns: Tables of many column types change, and their snapshots and checkpoints store rows by column.
+  disks: Durable nodes that crash together and can lose their disk or membership file
+  scopes: Membership changes and diskless restarts on two to five nodes
+  star: A hub with sites that dial only the voters
+  confinedstar: The same with confined sites, one of which invents messages
+  leases, wildclocks: Current reads on nodes that pause, with clock rates that differ by up to 10% or fourfold
+  blackouts: All nodes lose their state and must form one new cluster.
+  advisory: Holders of advisory locks keep them or are ended, through stalls and partitions that last for seconds.
+  sick: Disks are slow, hang, fill or are damaged, and applies and links are slow. Healthy nodes must finish their
+    work within a bound.
+  health: The faults of other modes, with health states
+  sequences: Ordered values beside blocks, setval and ALTER SEQUENCE, with pauses and drifting clocks
+  exchange: SCATTER and GATHER, checked against a ledger of dots. 2b7 is change 7 of node 2's second incarnation.
+  durable: The same with real storage, in /dev/shm if it exists
+  staged, staged-durable: Exchanges in many steps. Each seed kills the origin, a peer or the leader in one phase.
+  placed, placed-durable: The same, while nodes keep the tables in memory, keep them on disk, or move them.
+  histories, placed-histories: The same with a history of commits. Its replay must give each node's rows, and a
+    consumer moves between the nodes.
+  partial, newest, quarantine, counters: Row filters, eviction, crashes, restores and DDL on real storage, with each
+    of these features
+  evictions, cascades: No eviction loses the last copy or the parent of a row, through cuts and power failures.
+  chain: Two voters exchange rows with confined sites, one of which forges its shipments.
+  chain-deletes: The same hub meets refused cascades, old tombstones and counter rows that a site inserts again.
+  aborts: A confined site aborts a voter's operation, and floods the log with verdicts before the commit arrives.
+  policies: Conflict policies with skewed clocks and overlapping exchanges
+  ranges: Keys stay unique while nodes go offline, lose their disks or return to older copies.
+  engine-disks: The real engine on durable nodes
+  reads, regrets: Read marks; changes of ranks that are taken back
+  cramped, paced: Long snapshots
+
+The modes from partial to ranges choose each step and each crash of their nodes (exdbsim/scenario.py). From chain on,
+their replicas also meet message faults, partitions and transfers of leadership. Only in ranges is the engine the
+replica's state machine.
+
+A rule to disable can follow exchange, durable, staged, staged-durable or placed-durable, as in
+"4711 exchange dots-of-rows-given-up". An unknown name lists the rules.
 """
 
 import itertools
@@ -44,7 +77,7 @@ def main(arguments: list[str]) -> int:
     forever = arguments[:1] == ["soak"]
     numbers = arguments[1:] if forever else arguments
     if not all(a.isdecimal() for a in numbers) or not (len(numbers) <= 1 if forever else 1 <= len(numbers) <= 2):
-        print(__doc__)
+        print(__doc__, "All modes: " + ", ".join(filter(None, KINDS)), sep="\n")
         return 2
     if forever:
         first = int(numbers[0]) if numbers else SystemRandom().randrange(10**6, 10**9)
