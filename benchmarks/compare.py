@@ -2,6 +2,10 @@
 
 The versions alternate in short rounds, so that a change in the machine's speed affects both. Two processes of the same
 code also differ in speed, so each section starts its processes several times.
+
+A ratio is the median of all rounds, so it omits rare pauses such as checkpoints. Below 1, the working tree is slower.
+The spread is the range of the ratios of the starts. Trust a difference only if the spread excludes 1. With --base HEAD,
+an unchanged tree shows the noise of the machine.
 """
 
 import argparse

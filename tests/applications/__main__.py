@@ -1,4 +1,19 @@
-"""Install third-party applications and run their journeys on three nodes. See docs/reference/applications.md."""
+"""Install third-party applications and run their journeys on three nodes. See docs/reference/applications.md.
+
+The command needs Linux, unshare, ip, curl and jq. Applications come from PyPI, npm, conda-forge (with micromamba) and
+Debian 12. Their versions are pinned, but not their indirect dependencies. Journeys that call from_debian install
+packages system-wide. They and Gitea need root, and Directus needs a C++ compiler. Everything else, including the logs,
+goes to --cache, by default /var/tmp/exdbsql-applications-UID. An unexpected failure gives the exit code 1.
+
+--replay records a journey on PostgreSQL, adds 200,000 pages, issues or jobs (fill.sql), and copies the database to one
+durable node. Each distinct statement runs on both servers and is rolled back. It must succeed within ten times
+PostgreSQL's CPU time, measured as in benchmarks/statements.py. The log lists differing answers.
+
+--upgrade runs a journey on three nodes of the latest release, upgrades them one by one, and restores their dump into a
+new node. The dumps before the upgrade, after it and after the restore must be equal.
+
+To add an application, copy a folder in journeys/. common.sh describes what its run.sh must do.
+"""
 
 import argparse
 import os
@@ -50,7 +65,9 @@ def check(name, cache, server):
 
 
 def main():
-    parser = argparse.ArgumentParser(prog="python -m tests.applications", description=__doc__)
+    parser = argparse.ArgumentParser(
+        prog="python -m tests.applications", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"default: all of {', '.join(NAMES)}")
     parser.add_argument("--cache", type=Path, default=Path("/var/tmp") / f"exdbsql-applications-{os.geteuid()}")
     parser.add_argument("--postgresql", action="store_true", help="check the journeys on a private PostgreSQL")

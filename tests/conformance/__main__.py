@@ -1,4 +1,15 @@
-"""Run outside test suites on PostgreSQL and on exdbsql, and compare them per test. See docs/reference/conformance.md."""
+"""Run outside test suites on PostgreSQL and on exdbsql, and compare them per test. See docs/reference/conformance.md.
+
+The command fails after an internal error (XX000), or if less than 98 percent of the tests of Django, SQLAlchemy or
+psycopg2 pass. It also fails if a named isolation spec differs, or if regress_explained.txt lacks a different result.
+That list identifies a statement by its file and a digest, which the command prints.
+
+The folder keeps the logs, each suite's failures by cause (.md), and its outcomes (.jsonl). isolation/ has both outputs
+of each spec and their diff. regress.jsonl has both answers to each statement that is not the same.
+
+psycopg2 runs in a network namespace, and needs ip and pg_config. For the specs, `pg_config --pkglibdir` must lead to
+isolationtester. regress uses the server in EXDBSQL_POSTGRESQL if that is set, as a superuser.
+"""
 
 import argparse
 import os
@@ -70,7 +81,9 @@ def check(suite: Suite, options: argparse.Namespace) -> bool:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m tests.conformance", description=__doc__)
+    parser = argparse.ArgumentParser(
+        prog="python -m tests.conformance", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("suite", nargs="?", choices=[*SUITES, *POSTGRESQL_SUITES], help="default: all suites")
     parser.add_argument("tests", nargs="*", help="modules, classes, tests, specs or files of the suite")
     parser.add_argument("--failed", action="store_true", help="repeat the failures of the last run, on exdbsql only")
