@@ -19,6 +19,7 @@ from random import SystemRandom
 
 ROOT = Path(__file__).parent.parent
 sys.path.insert(0, str(ROOT / "tests" / "simulation"))
+sys.path.append(str(ROOT / "tests"))
 
 from exdbsim.runs import KINDS
 
