@@ -3,6 +3,7 @@
 import re
 from dataclasses import MISSING, fields
 
+import pytest
 from released import ROOT
 
 from exdbsql.engine.compat import allow_list
@@ -120,10 +121,20 @@ def test_the_optional_fields_that_level_1_lacks():
     }
 
 
-def test_only_the_upgrade_guide_speaks_of_releases():
-    pattern = (
-        r"(?i)(first|second|third|earlier|previous|older) release|e820670|2b5eeb6|9c5b04e|c407822"
-        r"|feature level [01]|older (node|member)"
-    )
-    pages = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]
-    assert [page.name for page in pages if re.search(pattern, page.read_text(encoding="utf-8"))] == ["upgrading.md"]
+@pytest.mark.parametrize(
+    ("pattern", "exempt"),
+    [
+        (r"(first|second|third|earlier|previous|older|former) release|older (node|member|leader)", None),
+        (r"e820670|2b5eeb6|9c5b04e|c407822|feature level [01]|(during|in) a rolling upgrade", None),
+        (r"(?<![\d.])0\.[1-3]\.[01x]\b", "performance.md"),  # A benchmark may compare with a release.
+        (r"(?<!Features: )\blevel \d", "contributing.md"),  # It tells which level a new form needs.
+    ],
+)
+def test_only_the_upgrading_page_speaks_of_releases_and_levels(pattern, exempt):
+    pages = [page for page in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")) if page.name != exempt]
+    assert [page.name for page in pages if re.search(pattern, words_of(page), re.IGNORECASE)] == ["upgrading.md"]
+
+
+def words_of(page):
+    """The text on one line and without the targets of links, either of which could split a phrase."""
+    return " ".join(re.sub(r"\]\(.*?\)", "", page.read_text(encoding="utf-8")).split())
