@@ -87,8 +87,11 @@ def _text_forms(text: str, dictionary: Dictionary) -> Iterator[str]:
         elif isinstance(node, nodes.Call) and node.name.startswith(("pg_get_publication_tables", "pg_ls_")):
             if node.name not in dictionary.routines:
                 yield f"the function {node.name}"
-        elif isinstance(node, nodes.SortKey) and node.using:
-            yield f"ORDER BY ... USING {node.using}"
+        elif isinstance(node, nodes.SortKey) and (node.using or node.schema):
+            yield f"ORDER BY ... USING {node.using or 'OPERATOR(...)'}"
+        elif isinstance(node, nodes.Operation) and node.op in ("*<", "*<=", "*>", "*>="):
+            if node.op not in map(bare_name, dictionary.routines):
+                yield f"the operator {node.op}"
         elif isinstance(node, nodes.ColumnRef) and node.parts[-1] in system_columns.NAMES:
             if _is_of_catalog(text, node, dictionary):
                 yield f"the column {node.parts[-1]} of a catalog"

@@ -104,6 +104,7 @@ def test_the_optional_fields_that_level_1_lacks():
     }
     assert unknown == {
         "SortKey.using",
+        "SortKey.schema",
         "Access.admissions",
         "Column.is_virtual",
         *storage,

@@ -17,6 +17,8 @@ NEWER = (
     "CREATE FUNCTION f(n integer, m integer DEFAULT 0) RETURNS integer RETURN -1",
     "CREATE VIEW namesakes AS SELECT s.t.n FROM public.t JOIN s.t ON true",
     "CREATE VIEW sorted AS SELECT n::text FROM t ORDER BY 1 USING ~<~",
+    "CREATE VIEW qualified AS SELECT n FROM t ORDER BY 1 USING OPERATOR(pg_catalog.<)",
+    "CREATE VIEW compared AS SELECT t *< t AS less FROM t",
     "CREATE PUBLICATION p FOR TABLE t",
     "CREATE TABLE doubled (a int, b int GENERATED ALWAYS AS (a * 2))",
     "CREATE TABLE place (at point[])",
