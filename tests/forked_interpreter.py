@@ -15,6 +15,7 @@ import os
 import socket
 import termios
 import time
+from contextlib import suppress
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
@@ -110,6 +111,15 @@ def run(command: list[str]) -> None:
     exec(compile(code, file, "exec"), vars(main))  # noqa: S102  to run programs is what this is for
 
 
+def prepare_nodes() -> None:
+    """Do once what every node would do on first use: import SCRAM, and compile the constructors of lazy dataclasses."""
+    import_module("scramp")
+    for one in gc.get_objects():
+        if issubclass(type(one), type) and getattr(one.__init__, "__name__", "") == "first_call":
+            with suppress(TypeError):  # The call compiles the constructor, which then refuses the argument.
+                one.__init__(None, no_such_field=None)
+
+
 def skip_teardown() -> None:
     """End a node that has stopped without error, after its threads and all other exit handlers.
 
@@ -134,6 +144,7 @@ if __name__ == "__main__":
         for name in IMPORTED:
             import_module(name)
         run_path(str(Path(__file__).with_name("advisory_failures.py")))["record"]()
+    prepare_nodes()
     gc.enable()
     gc.collect()
     gc.freeze()  # children leave what they share where it is

@@ -28,6 +28,8 @@ class NodeProcess:
         disk: Path | None = None,
     ) -> None:
         """`disk`: the folder of a durable node."""
+        import forked  # The node runs this file without tests/ on its path.
+
         settings = {
             "id": node_id,
             "addresses": list(addresses),
@@ -35,7 +37,7 @@ class NodeProcess:
             "state": str(state_dir),
             "disk": disk and str(disk),
         }
-        self.process = subprocess.Popen(
+        self.process = forked.Popen(
             [sys.executable, __file__, json.dumps(settings)],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,

@@ -37,8 +37,8 @@ def server() -> Iterator[None]:
         shutil.chown(folder, "postgres")
         run = ["runuser", "-u", "postgres", "--"]
         data = f"{folder}/data"
-        subprocess.run([*run, SERVER / "initdb", "-D", data, "-A", "trust", "--locale=C", "-E", "UTF8"], check=True)
-        options = f"-k {folder} -c listen_addresses='' -c fsync=off -c timezone=UTC"
+        subprocess.run([*run, SERVER / "initdb", "-ND", data, "-A", "trust", "--locale=C", "-E", "UTF8"], check=True)
+        options = f"-k {folder} -c listen_addresses='' -c fsync=off -c jit=off -c timezone=UTC"
         subprocess.run(
             [*run, SERVER / "pg_ctl", "-D", data, "-o", options, "-l", f"{folder}/log", "-w", "start"], check=True
         )

@@ -24,6 +24,7 @@ CREATE TABLE t (id integer PRIMARY KEY, name text, price numeric(10, 2) DEFAULT 
 CREATE LOCAL TABLE scratch (id integer PRIMARY KEY, note text);
 CREATE DISTRIBUTED TABLE d (id integer PRIMARY KEY, note text);
 """
+DICTIONARY = load_dictionary(SCHEMA)
 
 Connect = Callable[[], Connection]
 
@@ -31,7 +32,7 @@ Connect = Callable[[], Connection]
 @pytest.fixture
 def database() -> Iterator[Database]:
     """A database in no cluster."""
-    with Database("test", Engine(load_dictionary(SCHEMA), debug=True)) as opened:
+    with Database("test", Engine(DICTIONARY, debug=True)) as opened:
         yield opened
 
 

@@ -25,7 +25,8 @@ def theirs():
             pytest.skip("this test needs a superuser of PostgreSQL 15")
         admin.execute(f"CREATE DATABASE {name} TEMPLATE template0 ENCODING 'UTF8' LOCALE 'C'")
         try:
-            with psycopg.connect(server, dbname=name, autocommit=True) as con:
+            # PostgreSQL would spend many seconds on compiling the views of information_schema.
+            with psycopg.connect(server, dbname=name, autocommit=True, options="-c jit=off") as con:
                 yield con
         finally:
             admin.execute(f"DROP DATABASE {name} WITH (FORCE)")
