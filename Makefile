@@ -15,14 +15,15 @@ PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --
 export PYTHONDONTWRITEBYTECODE :=
 export PYTHONPYCACHEPREFIX := $(abspath $(VENV))/pycache
 
-.PHONY: demo docs check test lint types layers unit test-slow test-disk test-matrix test-threads install-clients test-clients test-postgresql-18 test-object-store test-applications test-integrations conformance compiled test-compiled soak bench bench-compare bench-cluster clean help
+.PHONY: demo docs check test lint types layers unit test-slow test-simulator test-disk test-matrix test-threads install-clients test-clients test-postgresql-18 test-object-store test-applications test-integrations conformance compiled test-compiled soak bench bench-compare bench-cluster clean help
 
 help:
 	@echo "make demo           start three nodes and show SQL, replication, SCATTER and GATHER"
 	@echo "make docs           build the manual as a site in build/docs; a broken link is an error"
 	@echo "make check          run lint, type checks, import contracts and a subset of the tests"
-	@echo "make test           run lint, type checks, import contracts and all tests except the slow, system and soak tests"
+	@echo "make test           run lint, type checks, import contracts and the quick tests of every layer"
 	@echo "make test-slow      run the tests that are too slow for make test; CI runs them too"
+	@echo "make test-simulator run the simulator with the seeds of CI"
 	@echo "make test-disk      SQL cases, differential tests, schedules and crash tests with every table on disk"
 	@echo "make test-matrix    compare all operators and type pairs with the PostgreSQL in EXDBSQL_POSTGRESQL"
 	@echo "make test-threads   run the threading and cancellation tests; PYTHON and VENV select the interpreter"
@@ -89,10 +90,13 @@ layers: $(INSTALLED)
 
 unit: $(INSTALLED)
 	@test -n "$$EXDBSQL_POSTGRESQL" || echo "EXDBSQL_POSTGRESQL is not set: tests that need that server are skipped"
-	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "not slow and not system"
+	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "not (slow or system or deferred)"
 
 test-slow: $(INSTALLED)
-	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "slow or system" --durations 40
+	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "(slow or system or deferred) and not simulated" --durations 40
+
+test-simulator: $(INSTALLED)
+	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m simulated tests/simulation
 
 test-disk: $(INSTALLED)
 	EXDBSQL_TEST_STORAGE=disk $(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "not slow" \

@@ -9,6 +9,7 @@ import socket
 import sys
 import tempfile
 import tracemalloc
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -41,15 +42,32 @@ if [name for _, name in socket.if_nameindex()] != ["lo"]:
 
 SYSTEM_TESTS = (
     "tests/cluster/host/",
+    "tests/cluster/test_parameter_effects.py",
     "tests/compatibility/",
     "tests/definitions/",
     "tests/disk_faults/",
     "tests/e2e/",
+    "tests/exdbsql/auth/test_login_in_cluster.py",
+    "tests/exdbsql/client/test_failover.py",
     "tests/exdbsql/replication/",
+    "tests/exdbsql/server/test_shared_database.py",
+    "tests/exdbsql/test_mpi.py",
+    "tests/exdbsql/testing/",
     "tests/isolation/",
     "tests/schedules/",
     "tests/shell/",
 )
+# `make test` runs these all the same, to cover the releases' programs and data, a cluster and the shell.
+QUICK_SYSTEM_TESTS = (
+    "tests/compatibility/test_containment.py",
+    "tests/compatibility/test_public_interface.py",
+    "tests/compatibility/test_stored_data.py",
+    "tests/exdbsql/replication/test_three_nodes.py",
+    "tests/shell/render/",
+    "tests/shell/test_cli.py",
+)
+SAMPLE_STEP = 5
+_sampled_cases = Counter()
 
 # A shell has its background jobs ignore Ctrl-C, and the programs that they start inherit that; the tests press it.
 signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -126,8 +144,13 @@ def _frozen_survivors() -> None:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    if item.nodeid.startswith(SYSTEM_TESTS):
+    if item.nodeid.startswith(SYSTEM_TESTS) and not item.nodeid.startswith(QUICK_SYSTEM_TESTS):
         item.add_marker(pytest.mark.system)
+    if item.get_closest_marker("sampled"):
+        function = item.nodeid.partition("[")[0]
+        _sampled_cases[function] += 1
+        if _sampled_cases[function] % SAMPLE_STEP:
+            item.add_marker(pytest.mark.deferred)
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

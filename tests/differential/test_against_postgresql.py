@@ -16,6 +16,7 @@ OF_VERSION_18 = sorted((Path(__file__).parent / "postgres_answers" / "version_18
 SERVER = Path("/usr/lib/postgresql/15/bin")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("path", TRANSCRIPTS + OF_VERSION_18, ids=lambda p: p.stem)
 def test_exdbsql_answers_the_same(path: Path) -> None:
     entries = postgres_answers.read(path)
@@ -50,6 +51,7 @@ def server() -> Iterator[None]:
         subprocess.run([*run, SERVER / "pg_ctl", "-D", data, "-m", "immediate", "stop"], check=True)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda p: p.stem)
 def test_postgresql_answers_the_same(path: Path, server: None) -> None:
     subprocess.run(["psql", "-q", "-c", "DROP SCHEMA public CASCADE; CREATE SCHEMA public"], check=True)

@@ -36,6 +36,7 @@ def connections():
             ours.close()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("left", TYPES)
 def test_answers_equal_those_of_postgresql(connections, left):
     cases = [case for right in TYPES for case in statements(left, right)]

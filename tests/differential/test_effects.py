@@ -22,6 +22,7 @@ def recorded(path):
     return dict(map(json.loads, path.read_text().splitlines()))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
 def test_recorded_effects(path):
     expected = recorded(path)
@@ -48,6 +49,7 @@ def test_an_insert_reuses_the_key_that_an_unread_change_frees():
         assert ours.observe(replacement) == {"rows": ["1 5 5"]}
 
 
+@pytest.mark.sampled
 def test_a_long_chain_of_deferred_tables():
     tables = "".join(f", c{n + 1} AS (SELECT v + 1 AS v FROM c{n})" for n in range(600))
     with observers.of_exdbsql() as ours:

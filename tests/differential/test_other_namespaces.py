@@ -66,6 +66,7 @@ def answers(statements, place):
             return [answer(con, sql).replace(SCHEMA, "public") for sql in statements]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "path", [pytest.param(one, id=one.stem, marks=MARKS.get(one.stem, pytest.mark.soak)) for one in FILES]
 )

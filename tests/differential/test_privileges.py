@@ -40,6 +40,7 @@ def replay(script, connect, error_type):
         yield f"{role}> {sql} => {result}"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("isolation", ["repeatable read", "read committed"])
 @pytest.mark.parametrize("script", SCRIPTS, ids=lambda path: path.stem)
 def test_privileges_match_postgresql(script, isolation):

@@ -26,6 +26,7 @@ def contents(con):
     ]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
 def test_outcomes_and_recovery(path, tmp_path):
     with closing(exdbsql.connect(tmp_path / "db")) as con:

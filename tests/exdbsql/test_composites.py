@@ -176,6 +176,7 @@ def test_values_of_an_earlier_definition_are_not_stored(database):
             other.execute("INSERT INTO kept SELECT p FROM own")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("use", ["CREATE TABLE late AS SELECT sale FROM sale", "CREATE TYPE late AS (i item)"])
 @pytest.mark.parametrize("is_use_first", [False, True])
 def test_a_new_use_beside_a_concurrent_change(nodes, use, is_use_first):

@@ -96,6 +96,7 @@ def test_the_work_of_a_statement_does_not_grow_with_the_dictionary(dictionaries,
     assert grown == {}
 
 
+@pytest.mark.sampled
 def test_the_work_of_alter_table_is_about_proportional_to_its_actions(database):
     def cost(name, count):
         con.execute(f"CREATE TABLE {name} (n int)")

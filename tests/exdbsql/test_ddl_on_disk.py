@@ -88,6 +88,7 @@ def contents(sql):
     return [sql(f"{query} ORDER BY id").fetchall() for query in queries]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("begins", ["never", "before the load", pytest.param("after the load", marks=pytest.mark.slow)])
 def test_results_are_those_of_a_table_in_memory(monkeypatch, tmp_path, begins):
     def migrate(sql):

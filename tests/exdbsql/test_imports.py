@@ -66,18 +66,21 @@ def test_a_remote_shell_loads_no_engine(service):
     assert output_of(COMMAND.format(arguments)) == ["a", "1", "[]"]
 
 
+@pytest.mark.sampled
 def test_an_embedded_database_loads_no_node_and_no_server(tmp_path):
     loaded = output_of(f"FOLDER = {str(tmp_path)!r}\n{EMBEDDED}")
     assert "exdbsql.engine.database" in loaded
     assert [name for name in loaded if name.startswith(NOT_EMBEDDED)] == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("enabled", [True, False])
 def test_loading_restores_the_garbage_collector(enabled):
     program = f"import gc, exdbsql\n{enabled} or gc.disable()\nexdbsql.connect()\nprint(gc.isenabled())"
     assert output_of(program)[0] == str(enabled)
 
 
+@pytest.mark.sampled
 def test_loading_keeps_the_frozen_objects_of_the_program():
     program = (
         "import gc, exdbsql\nown = []\ngc.freeze()\nexdbsql.connect()\nprint(id(own) in map(id, gc.get_objects()))"

@@ -37,6 +37,7 @@ def pair(request):
     return first, second
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
 @pytest.mark.parametrize(
     ("write", "ddl"),

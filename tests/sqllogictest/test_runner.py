@@ -111,6 +111,7 @@ def test_a_new_file_is_completed() -> None:
     ]
 
 
+@pytest.mark.sampled
 def test_the_command(tmp_path: Path) -> None:
     good, bad = tmp_path / "good.test", tmp_path / "bad.test"
     good.write_text("query I nosort\nSELECT 1\n----\n1\n")

@@ -70,6 +70,7 @@ def test_many_threads_on_all_nodes(tmp_path: Path, cluster) -> None:
         assert len(made.nodes[0].machine.values) == 540
 
 
+@pytest.mark.sampled
 def test_every_commit_has_an_outcome_where_nodes_go(tmp_path: Path, cluster) -> None:
     with cluster(tmp_path, ranks=(1, 1, 1, 1, 1)) as made:
         outcomes: dict[str, object] = {}
@@ -108,6 +109,7 @@ def _outcome(hosted: HostedNode) -> object:
     return submission.result
 
 
+@pytest.mark.sampled
 def test_a_line_that_breaks_under_a_commit_is_mended(tmp_path: Path, cluster) -> None:
     with cluster(tmp_path) as made:
         outcomes: dict[str, object] = {}
@@ -303,6 +305,7 @@ def _commit_everywhere(made):
     made.same_state()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("has_epoll", {False, event_loop.HAS_EPOLL})
 def test_commits_need_no_ticks(tmp_path, cluster, monkeypatch, has_epoll):
     monkeypatch.setattr(event_loop, "HAS_EPOLL", has_epoll)

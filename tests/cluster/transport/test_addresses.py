@@ -44,6 +44,7 @@ def wait_until_listed(made, addresses):
     eventually(lambda: all([m.addr for m in hosted.node.members()] == addresses for hosted in made.nodes.values()))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("secret", [None, "a secret that is long"])
 def test_all_nodes_move_and_then_exchange_their_addresses(tmp_path, secret):
     with cluster(tmp_path, [1] * 6, start=False, secret=secret) as made:

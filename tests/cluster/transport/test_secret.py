@@ -116,6 +116,7 @@ def test_discovery_needs_the_secret_unless_the_node_is_local(tmp_path):
                 exdbsql.discover(addr, secret=secret)
 
 
+@pytest.mark.sampled
 def test_rolling_restarts_introduce_and_change_the_secret(tmp_path):
     rounds = [(SECRET, False), (SECRET, True), (SECRET, False), (OTHER, False), (OTHER, True)]
     with cluster(tmp_path, (1, 1)) as made:

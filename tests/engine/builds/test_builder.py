@@ -112,6 +112,7 @@ def content(index):
     return [(value, sorted(index._keys(value))) for value in (*index._sorted_part, None)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("text", INDEXES)
 @pytest.mark.memory_store
 def test_an_index_follows_commits(make_database, text):
@@ -151,6 +152,7 @@ def test_an_inverted_index_follows_commits(make_database):
         assert {row for row in store.rows_at(reader.snapshot).values() if row[1] == 1} <= set(found), seed
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("key", KEYS)
 def test_a_converted_table_follows_commits(make_database, key):
     constraint = f", PRIMARY KEY ({key})" if key else ""
@@ -189,6 +191,7 @@ class MovingWriter(Writer):
         super().publish(writes)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("key", ["", "id", "many"])
 @pytest.mark.parametrize(
     "definition", [INDEXES[5], INDEXES[7], "EXCLUDE USING gist (int4range(many, many + 1) WITH &&)"]

@@ -28,6 +28,7 @@ def reopen(tmp_path):
     opened.pop().close()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("write", WRITES)
 @pytest.mark.parametrize("columns", ["id int PRIMARY KEY, v int", "id int UNIQUE, v int", "id int, v int UNIQUE"])
 @pytest.mark.parametrize("storage", ["memory", pytest.param("disk", marks=pytest.mark.rocksdb)])

@@ -223,6 +223,7 @@ def case(seed, moves):
     return pytest.param(seed, moves, marks=() if not seed else pytest.mark.slow if is_slow else pytest.mark.soak)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("seed", "moves"), [case(seed, moves) for moves in (0, 3) for seed in range(60)])
 def test_no_row_is_lost_or_changed(monkeypatch, tmp_path, seed, moves):
     if moves:

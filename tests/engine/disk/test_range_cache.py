@@ -20,6 +20,7 @@ def space():
         yield space
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("capacity", [0, 2000, 5000, 1 << 20])
 def test_cached_reads_equal_plain_reads(space, monkeypatch, capacity):
     for module in (rocks, range_cache):

@@ -52,6 +52,7 @@ def test_a_start_copies_the_files_without_hard_links(saved, disk, monkeypatch):
     assert [key for keys, _ in disk.space(1).batches() for key in keys] == KEYS
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("pattern", ["*.sst", "MANIFEST-*", "CURRENT"])
 @pytest.mark.parametrize("damage", ["missing", "short", "flipped"])
 def test_damage_names_the_file(saved, disk, pattern, damage):

@@ -166,6 +166,7 @@ def size_of(folder):
         return float("inf")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("statement", ["DROP TABLE item", "TRUNCATE item", "DELETE FROM item WHERE n > 3"])
 def test_space_is_freed_without_traffic(tmp_path, statement):
     with opened(tmp_path) as (con, storage):

@@ -84,6 +84,7 @@ def test_what_was_appended_comes_back(folder: Path) -> None:
     assert read(folder)[1] == [*RECORDS, b"more"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("are_synced", [False, True])
 def test_a_torn_end_is_cut_off_wherever_it_is_torn(folder: Path, are_synced: bool) -> None:
     log = new(folder)
@@ -209,6 +210,7 @@ def read_new(folder: Path) -> tuple[list[bytes], list[bytes]]:
     return read(folder)
 
 
+@pytest.mark.sampled
 def test_one_process_has_a_folder_at_a_time(folder: Path) -> None:
     log = new(folder)
     script = "import sys, pathlib; from exdbsql.engine.log.wal import *; WriteAheadLog(pathlib.Path(sys.argv[1]))"

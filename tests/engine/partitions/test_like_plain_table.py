@@ -90,6 +90,7 @@ def insert(connection, rng, ids):
     connection.execute(f"INSERT INTO t SELECT * FROM plain WHERE id >= {ids[0]}")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", [*range(5), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(5, 100))])
 def test_random_queries(seed):
     rng = random.Random(seed)

@@ -48,6 +48,7 @@ def fill(sql, table, count):
         sql(f"INSERT INTO {table} SELECT i, i % 7, md5(i::text) FROM generate_series({first}, {first + 499}) i")
 
 
+@pytest.mark.sampled
 @pytest.mark.rocksdb
 def test_the_largest_table_moves_and_grows_beyond_the_limit(database, sql):
     for table, count in (("small", 500), ("large", 15_000)):
@@ -125,6 +126,7 @@ def test_a_wrong_option_is_refused(sql, text):
     assert caught.value.sqlstate == "22023"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("key", ["", "PRIMARY KEY"])
 def test_transactions_continue_across_moves(database, sql, key):
     """Writers keep the sum at zero, and readers check it through each kind of read."""

@@ -76,6 +76,7 @@ def copied(scan):
     return list(scan._store.rows_at(scan._snapshot, scan._writes).values())
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("grouping", ["()", "id > 900", "ROLLUP (id > 900)", "id / 2"])
 @pytest.mark.parametrize(
     ("names", "value"),

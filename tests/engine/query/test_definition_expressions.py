@@ -29,6 +29,7 @@ def fresh() -> Database:
     return Database("test", Engine(Dictionary(), debug=True))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("part", range(PARTS))
 def test_generated_columns_give_what_a_query_gives(part: int) -> None:
     expressions = EXPRESSIONS[part::PARTS]

@@ -63,6 +63,7 @@ def check(script):
     return tried
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("script", [s for s in SCRIPTS if s.stem in SHORT], ids=lambda path: path.stem)
 def test_some_scripts(script):
     assert check(script) >= 30

@@ -116,6 +116,7 @@ def result(con, sql):
     return rows if sql in ORDERED else Counter(rows)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("has_own_writes", [False, True])
 def test_cached_plans_spill_after_a_move_and_keep_their_results(files, has_own_writes):
     with tables(400) as (con, move, _):
@@ -132,6 +133,7 @@ def test_cached_plans_spill_after_a_move_and_keep_their_results(files, has_own_w
             files.clear()
 
 
+@pytest.mark.sampled
 @pytest.mark.rocksdb
 def test_a_spilled_write_buffer_is_read_in_batches(files, tmp_path):
     with tables(400) as (con, _, database):

@@ -79,6 +79,7 @@ def spelled(sql, values, as_literals):
     return sql, ()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("as_literals", [False, True])
 @pytest.mark.parametrize("order", [1, -1])
 @pytest.mark.parametrize(

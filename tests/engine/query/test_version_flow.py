@@ -98,11 +98,13 @@ def outcome(con, sql, source=""):
         return error.message
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("source", SOURCES)
 def test_a_version_is_no_transaction_id(con, source):
     assert [sql for sql in REFUSED if outcome(con, sql, source) != "this use of xmin is not supported"] == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("source", SOURCES)
 def test_uses_within_one_row(con, source):
     assert [sql for sql in ALL_ROWS if outcome(con, sql, source) != [1, 2, 3]] == []

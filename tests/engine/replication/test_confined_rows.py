@@ -144,6 +144,7 @@ def test_the_policies_of_a_partitioned_table_apply_to_its_partitions(chain):
         net.hosts[1].do("scatter", ["leaf"], [0])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("grant", "sql", "words"),
     [
@@ -213,6 +214,7 @@ def test_a_clock_far_ahead_does_not_reach_the_hub(chain):
     assert "d" in ids(net, 0)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("deletes", [False, True])
 @pytest.mark.parametrize("first", [0, 10])
 @pytest.mark.parametrize("parameter", ["on_conflict = newest", "on_conflict = error"])
@@ -436,6 +438,7 @@ def test_the_tombstone_of_another_site_spares_an_unsent_row(chain, fetches_first
     assert [net.run(node, "SELECT n FROM t WHERE id = 'c'") for node in range(3)] == [[(5,)], [], [(5,)]]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("site", "sql"), [(1, "INSERT INTO t VALUES ('c', 'site1', 0)"), (2, "DELETE FROM t")])
 def test_a_delivered_row_stays_although_another_voter_lacks_it(chain, site, sql):
     net = chain(NEWEST, QUARANTINE, grant="SELECT, INSERT", voters=(0, 10))
@@ -662,6 +665,7 @@ def test_a_clash_with_the_row_of_a_site_does_not_stop_the_voters(chain, on_site,
     assert not net.run(10, "SELECT node FROM exdb_quarantine")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("first", "second", "state"),
     [

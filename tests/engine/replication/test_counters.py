@@ -53,6 +53,7 @@ def send(source, target, keep=None, alter=lambda change: change):
     finish(target.session.engine, "x", True)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ["smallint", "numeric(6, 2)"])
 @pytest.mark.parametrize(
     ("one", "other", "keep", "rows", "rules"),

@@ -335,6 +335,7 @@ def cascading(site, where):
     return chosen.predicates()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("index", ["id", "up", "up, id"])
 def test_a_cascade_evicts_only_whole_families(start, index):
     grandchild = "CREATE DISTRIBUTED TABLE g (id int, up int REFERENCES c)"

@@ -247,6 +247,7 @@ def test_ddl_that_begins_during_the_installation_misses_no_row(start, ddl):
     assert target.state() == source.state()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("spill", [20_000, 1 << 30])
 @pytest.mark.parametrize("known", [0, 50])
 def test_commits_to_other_rows_pass_the_installation(start, monkeypatch, known, spill):

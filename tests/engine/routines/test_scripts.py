@@ -33,6 +33,7 @@ def shown_error(state, message, detail, context):
     return [f"ERROR {state}: {message}", *filter(None, [detail, context])]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("path", SCRIPTS, ids=lambda path: path.stem)
 @pytest.mark.parametrize("long_body", [0, sys.maxsize], ids=["deferred", "whole"])
 def test_output(path, long_body, monkeypatch):

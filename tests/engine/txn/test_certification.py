@@ -202,6 +202,7 @@ def test_a_node_that_joined_remembers_no_more_than_the_others(
         assert sum(len(keys) for *_, keys in joined.certification.entries) <= 4000 + 3 * len(rows)
 
 
+@pytest.mark.sampled
 def test_the_memory_is_gone_through_in_small_steps(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     """Also where it is long, and nothing is left of most entries: others wait for the commit meanwhile."""
     monkeypatch.setattr(certification, "SPARE", 50 * BULK)
@@ -498,6 +499,7 @@ create index divided on pairs ((100 / (c - 3)));
 """
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(6))
 def test_short_form_and_bulk_give_the_verdicts_of_the_general_way(make_database: Make, seed: int) -> None:
     """A node without generated checks goes row by row through the general form; the other one takes every short cut."""

@@ -82,6 +82,7 @@ def check(reader, store, rows, reverse):
     assert found == sorted(found, key=lambda row: (row[1], row[2] or 99), reverse=reverse)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(40))
 @pytest.mark.memory_store  # The commit runs in the thread of the reader, which holds a lock on disk.
 def test_commits_between_the_lines_of_a_scan(make_database, write, seed):
@@ -150,6 +151,7 @@ def test_a_frequent_value_is_read_in_two_steps(make_database, write, has_writes,
     assert txn.count(store) == 400
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("order", ["a, b, c", "a, b DESC, c", "a DESC NULLS LAST, b NULLS FIRST, c DESC"])
 def test_an_index_changes_no_answer(order):
     rng = Random(order)

@@ -65,6 +65,7 @@ CHANGES = [
 ]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", soak_after(4, range(24)))
 def test_answers_equal_those_of_sqlite(monkeypatch, seed):
     monkeypatch.setattr(sorted_set, "BLOCK_ENTRIES", 4)

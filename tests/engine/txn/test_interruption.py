@@ -87,6 +87,7 @@ def change_many(txn: Any, t: Any, r: Any) -> list[int]:
     return [2, *range(4, 14)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("work", [change_some, change_many])
 def test_an_interrupted_commit_is_finished(
     make_database: Callable[..., Database], write: Callable[..., None], work: Callable[..., list[int]]

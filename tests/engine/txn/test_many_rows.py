@@ -55,6 +55,7 @@ def seen(txn: Any, db: Database) -> dict[str, Any]:
     }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("table_rows", [20, 60, 500])
 @pytest.mark.parametrize("seed", range(6))
 def test_every_snapshot_stays_as_it_was(make_database: Make, table_rows: int, seed: int) -> None:
@@ -146,6 +147,7 @@ def would_be_unique(rows: dict[int, Any], writes: dict[int, Any]) -> bool:
     return len(set(codes)) == len(codes)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(60))
 def test_unique_values_of_many_rows_are_looked_at_together(make_database: Make, seed: int) -> None:
     """Values that stay, that are new, given up, taken over, swapped, NULL, or twice; in a statement and at a place in the log."""

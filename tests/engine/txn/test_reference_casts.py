@@ -34,6 +34,7 @@ def create(sql, form, child, parent, key, value):
     return f"ALTER TABLE c ADD CONSTRAINT k FOREIGN KEY (x{more}) REFERENCES p (id{more})"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("form", TABLES)
 @pytest.mark.parametrize(
     ("child", "parent", "key", "value", "new", "cascaded"),

@@ -97,6 +97,7 @@ def results(seed, folder, patch, *, prepares, in_memory):
         return found, [con.execute(f"SELECT * FROM {table} ORDER BY id").fetchall() for table in "pc"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "seed", [pytest.param(one, marks=() if one in ALWAYS else pytest.mark.soak) for one in range(2000)]
 )

@@ -84,6 +84,7 @@ def commit(sessions, monkeypatch):
     return commit
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("script", "meanwhile"),
     [
@@ -104,6 +105,7 @@ def test_the_commit_makes_no_pass_over_its_rows(commit, script, meanwhile):
     assert commit(script, meanwhile) == 0
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("script", "meanwhile", "sqlstate"),
     [
@@ -140,12 +142,14 @@ def after_first_call(monkeypatch, owner, name, action):
     monkeypatch.setattr(owner, name, observed)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("change", ["DELETE FROM p WHERE id = 110", "DELETE FROM c", "CREATE INDEX ON c (p)"])
 def test_an_outdated_preparation_is_made_again(sessions, commit, monkeypatch, change):
     after_first_call(monkeypatch, rehearsal, "check_ahead", lambda: run(sessions[1], change))
     assert commit(LOAD) == 0
 
 
+@pytest.mark.sampled
 @on_disk
 @pytest.mark.parametrize("change", ["CREATE TABLE z (n int)", "CREATE UNIQUE INDEX ON p (n)", "DELETE FROM c"])
 @pytest.mark.parametrize("step", ["_alter_tables", "check_ahead"])
@@ -219,6 +223,7 @@ def test_progress_and_cancellation(sessions, commit, monkeypatch):
     assert con.execute("SELECT count(*) FROM p").fetchone() == (120,)
 
 
+@pytest.mark.sampled
 @in_memory
 @pytest.mark.parametrize(
     "index", ["(n, name)", "(lower(name)) WHERE n > 9", "USING gin ((ARRAY[n]))", "(name)", "(nullif(n, 7) DESC)"]
@@ -232,6 +237,7 @@ def test_staged_entries_follow_other_commits(sessions, commit, index):
     assert sessions[1].execute("SELECT id FROM p WHERE ARRAY[n] @> '{7}' ORDER BY 1").fetchall() == [(0,), (7,), (101,)]
 
 
+@pytest.mark.sampled
 @in_memory
 @pytest.mark.parametrize(
     ("owner", "step"),
@@ -281,6 +287,7 @@ def test_a_dropped_index_that_a_plan_holds_refuses_no_row(sessions, commit):
     assert con.execute("SELECT sum(n) FROM p").fetchone() == (-120,)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("index", ["", "CREATE INDEX ON d (p)", "CREATE INDEX ON d (p, id)"])
 @pytest.mark.parametrize(("parent", "sqlstate"), [(3, None), (2, "40001")])
 @pytest.mark.parametrize("is_early", [True, False])
@@ -298,6 +305,7 @@ def test_the_children_of_a_cascade_are_listed_ahead(sessions, commit, monkeypatc
     assert sqlstate or not listed
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("parents", "children"), [("id = 50", 200), ("id > 20", 1)])
 def test_a_new_index_of_the_same_commit_hides_no_child(sessions, commit, monkeypatch, parents, children):
     con, other = sessions
@@ -310,6 +318,7 @@ def test_a_new_index_of_the_same_commit_hides_no_child(sessions, commit, monkeyp
     assert raised.value.sqlstate == "40001"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "ddl", ["CREATE UNIQUE INDEX ON p (n)", "ALTER TABLE p ADD m int", "ALTER TABLE p ALTER n TYPE numeric"]
 )
@@ -322,6 +331,7 @@ def test_a_commit_that_copies_its_table_loses_no_update(sessions, ddl, change):
         con.execute("COMMIT")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("removal", ["DROP TABLE d", "ALTER TABLE d RENAME TO e"])
 def test_a_proof_does_not_pass_to_another_table_of_the_same_name(sessions, commit, monkeypatch, removal):
     other, create = sessions[1], "CREATE TABLE d (p int CONSTRAINT k REFERENCES p)"
@@ -339,6 +349,7 @@ def test_a_deferred_key_of_a_temporary_table_is_checked(sessions, commit):
         commit("INSERT INTO t SELECT generate_series(1, 200) / 2")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "change",
     [

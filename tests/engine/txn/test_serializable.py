@@ -121,6 +121,7 @@ def test_a_commit_fails_exactly_where_what_was_read_has_changed(
     assert len(db.snapshots) == 0
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("change", CHANGES)
 @pytest.mark.parametrize(("read", "dependent"), CASES, ids=[case[0].__name__ for case in CASES])
 def test_the_log_reaches_the_same_verdict_on_every_node(

@@ -31,6 +31,7 @@ def down(*arguments, **options):
 
 
 @pytest.mark.parametrize("name", ["db", None], ids=["durable", "memory"])
+@pytest.mark.sampled
 def test_every_moment_is_listed_and_restored(archive, name):
     steps = {
         CREATE: "define table t",

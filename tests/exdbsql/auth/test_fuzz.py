@@ -91,6 +91,7 @@ class Pipe(asyncio.Transport):
     sendall, abort = send, close
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("seed", "rounds"), RUNS)
 def test_damaged_logins(database, admin, certificates, seed, rounds):
     policy = AuthPolicy("password", certificate=ServerCertificate(certificates.cert, certificates.key))

@@ -51,6 +51,7 @@ def check_logins(service, password, user="ann", clients=(libpq, native)):
             assert connection.execute("SELECT current_user").fetchone() == (user,)
 
 
+@pytest.mark.sampled
 def test_passwords_and_the_verifiers_that_libpq_makes_of_them(serve, admin):
     service = serve(tls=False)
     with libpq(service, "sesame") as connection:

@@ -99,6 +99,7 @@ for address in sys.argv[1:]:
     assert output.splitlines() == ["(42,)", "28000 Upgrade exdbsql on the client."]
 
 
+@pytest.mark.sampled
 def test_the_released_server(tmp_path):
     (tmp_path / "s.sql").write_text("CREATE TABLE t (id integer PRIMARY KEY)")
     (tmp_path / "n.toml").write_text('[database]\nname = "d"\nschema = "s.sql"\n[sql]\nlisten = "127.0.0.1:0"\n')

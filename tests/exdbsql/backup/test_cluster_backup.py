@@ -57,6 +57,7 @@ def standalone_backup(tmp_path):
     return tmp_path / "standalone"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_disk", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_each_node_gets_its_rows_and_unshipped_changes(tmp_path, is_disk):
     with nodes(tmp_path / "old", THREE, is_disk=not is_disk) as old:

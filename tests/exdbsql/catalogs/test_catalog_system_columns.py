@@ -17,6 +17,7 @@ def test_each_table_has_them(ours):
         assert all(int(row[1]) > 2 and row[2:] == ("0", "0", "0") for row in rows), name
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("row", "change"),
     [

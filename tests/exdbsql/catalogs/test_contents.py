@@ -57,6 +57,7 @@ def answer(con, query):
     return sorted(re.sub(r"\d{5,}_\d+|_\d{5,}", "", repr(row).replace(repr(con.info.dbname), "db")) for row in rows)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "role", ["owner", "reader", *(pytest.param(r, marks=pytest.mark.slow) for r in ("writer", "stranger"))]
 )

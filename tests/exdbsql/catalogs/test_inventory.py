@@ -38,6 +38,7 @@ def patterns(subject):
     return [word for entry in DIFFERENCES for word in entry.get(subject, "").split()]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("subject", INVENTORIES)
 def test_each_difference_has_a_reason_and_each_reason_a_difference(ours, theirs, subject):
     own, other = ({name: rest for name, *rest in con.execute(INVENTORIES[subject])} for con in (ours, theirs))
@@ -58,6 +59,7 @@ def test_the_list_is_well_formed():
         assert {"reason"} < entry.keys() <= {"reason", *INVENTORIES}
 
 
+@pytest.mark.sampled
 def test_results_have_the_types_of_postgresql(ours, theirs):
     listed = f"SELECT nspname, relname FROM {SYSTEM} WHERE relkind IN ('r', 'v')"
     different = {}

@@ -29,6 +29,7 @@ def test_no_database_approaches_wraparound(ours, monkeypatch, first):
         assert outcome(ours, "SELECT txid_current()") == [(first + step,)]
 
 
+@pytest.mark.sampled
 def test_vacuum_and_analyze_are_counted_as_in_postgresql(ours, theirs):
     figures = """SELECT relname, vacuum_count, analyze_count, autovacuum_count, last_autoanalyze,
         last_vacuum <= clock_timestamp(), last_analyze >= pg_postmaster_start_time() FROM pg_stat_user_tables ORDER BY 1"""

@@ -87,6 +87,7 @@ def outcome(con, query):
     return None if cursor.description is None else cursor.fetchall()
 
 
+@pytest.mark.sampled
 def test_results_are_those_of_postgresql(ours, theirs):
     results = {query: (outcome(ours, query), outcome(theirs, query)) for query in (OBJECTS, *QUERIES)}
     assert results[OBJECTS] == (None, None)

@@ -94,6 +94,7 @@ def test_a_silent_node_is_asked_and_then_given_up() -> None:
         assert paused.messages[1:] == [["ping"]] * 3
 
 
+@pytest.mark.sampled
 def test_a_commit_that_is_not_answered_is_not_known() -> None:
     def answer(client: socket.socket, message: list[Any]) -> None:
         if message[1:2] == ["execute"]:
@@ -243,6 +244,7 @@ def test_without_a_heartbeat_nobody_asks() -> None:
     assert "lost" in str(errors[0])
 
 
+@pytest.mark.sampled
 def test_a_slow_answer_is_no_silence() -> None:
     """Any byte counts, so that an answer may take as long as it takes."""
 
@@ -260,6 +262,7 @@ def test_a_slow_answer_is_no_silence() -> None:
         assert con.execute("SELECT 7").fetchone() == (7,)
 
 
+@pytest.mark.sampled
 def test_a_long_statement_on_a_node_that_is_there_goes_on(service: SqlService, monkeypatch: pytest.MonkeyPatch) -> None:
     """It calculates until its client has asked so often that the connection would have been given up without the answers."""
     asked = threading.Semaphore(0)

@@ -53,6 +53,7 @@ def state(con, sql):
     return caught.value.sqlstate
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("statement", ["CHECKPOINT", "DO 'BEGIN CHECKPOINT; END'"])
 @pytest.mark.parametrize("storage", ["memory", "disk"])
 def test_it_saves_only_committed_rows(con, tmp_path, statement, storage):

@@ -201,6 +201,7 @@ def test_psycopg2_s_way(connect: Connect) -> None:
         cur.copy_expert(b"COPY t TO STDOUT", data)  # type: ignore[arg-type]  # that is refused
 
 
+@pytest.mark.sampled
 def test_more_than_one_part(connect: Connect) -> None:
     con = connect()
     data = "".join(f"{number},name {number}\n" for number in range(40_000))

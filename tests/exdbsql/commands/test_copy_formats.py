@@ -157,6 +157,7 @@ def table() -> Iterator[Connection]:
         yield con
 
 
+@pytest.mark.sampled
 @settings(max_examples=60, deadline=None)
 @given(
     st.lists(st.tuples(*[st.none() | values for values in TYPES.values()]), min_size=1, max_size=4),

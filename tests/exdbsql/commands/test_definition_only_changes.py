@@ -63,6 +63,7 @@ def copied(con, monkeypatch):
     return counts
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("con", "in_block"), [("", False), ("", True), ("DISTRIBUTED", True)], indirect=["con"])
 def test_no_row_is_copied(con, copied, in_block):
     con.autocommit = not in_block

@@ -90,6 +90,7 @@ CASES = {
 }  # fmt: skip
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("case", CASES)
 def test_all_at_once_is_one_after_the_other(case: str) -> None:
     sql, rows = CASES[case]
@@ -98,6 +99,7 @@ def test_all_at_once_is_one_after_the_other(case: str) -> None:
         assert outcome(other, lambda: other.executemany(sql, rows).rowcount) == expected
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("case", CASES)
 def test_with_rows_of_the_transaction_in_the_way(case: str) -> None:
     sql, rows = CASES[case]

@@ -52,6 +52,7 @@ def test_an_unpopulated_view_can_be_used_in_definitions_only(con):
     assert run(con, "REFRESH MATERIALIZED VIEW m; REFRESH MATERIALIZED VIEW n; SELECT * FROM n") == [(3,)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("script", "code"),
     [

@@ -79,6 +79,7 @@ def test_a_schema_that_is_repeated_in_the_path_compiles_nothing(con, monkeypatch
     assert repeat(con, "SHOW search_path") == [("first, first, public, first",)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("query", "ddl", "expected"),
     [
@@ -105,6 +106,7 @@ def test_related_ddl_changes_the_result(con, query, ddl, expected):
     assert repeat(con, query) == expected
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("statement", "ddl", "sqlstate"),
     [

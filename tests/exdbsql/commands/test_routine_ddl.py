@@ -161,6 +161,7 @@ def pair(request):
         yield one, other
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("reverse", [False, True])
 @pytest.mark.parametrize(
     ("first", "second", "expected"),

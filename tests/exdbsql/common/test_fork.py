@@ -175,6 +175,7 @@ time.sleep(3600)
 """
 
 
+@pytest.mark.sampled
 def test_a_child_that_lives_on_hides_its_parents_end_from_nobody() -> None:
     """The client waits without a heartbeat: only the end of the connection can tell it. And the port is free again."""
     parent = forked.Popen([sys.executable, "-c", PARENT], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)

@@ -123,6 +123,7 @@ def test_statements_that_are_alone(database: Database, query: Query) -> None:
     assert query(con, "SELECT count(*) FROM t") == [(50,)]
 
 
+@pytest.mark.sampled
 def test_temporary_tables(database: Database, query: Query) -> None:
     """A commit of them that is interrupted has happened or not; nothing stays open either way."""
     con = database.connect()

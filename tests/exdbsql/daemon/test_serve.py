@@ -292,6 +292,7 @@ def test_without_the_others_a_client_learns_what_the_node_waits_for(
     assert said[-1].endswith("has stopped")
 
 
+@pytest.mark.sampled
 def test_a_current_read_waits_for_the_listener_of_a_restarted_node(tmp_path, monkeypatch):
     first = free_ports(6).start
     paths = write_cluster(tmp_path, InitPlan(3, first, first + 3, is_disk=True), "CREATE TABLE t (n int)")

@@ -16,6 +16,7 @@ with exdbsql.connect(sys.argv[1]) as con:
 """
 
 
+@pytest.mark.sampled
 def test_a_released_database_opens_with_the_same_rows(tmp_path):
     released.run(WRITER, tmp_path)
     for _ in range(2):

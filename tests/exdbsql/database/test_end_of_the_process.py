@@ -3,6 +3,8 @@
 import subprocess
 import sys
 
+import pytest
+
 from waiting import DEADLINE_S
 
 PROGRAM = """
@@ -14,6 +16,7 @@ for n in range(20):  # each wakes the thread that watches statements
 """
 
 
+@pytest.mark.sampled
 def test_a_program_with_a_statement_timeout_ends_though_its_connection_is_open() -> None:
     """The thread that watches statements ends with the interpreter at any place, with a lock in its hands for example."""
     for _ in range(2):

@@ -65,6 +65,7 @@ for start in (0, 10):
 """
 
 
+@pytest.mark.sampled
 def test_answers_do_not_depend_on_the_hosts_decimal_contexts(tmp_path):
     usual, unusual = (run_python(DECIMAL_PROGRAM, str(tmp_path / kind), kind) for kind in ("usual", "unusual"))
     assert unusual.splitlines() == usual.splitlines()
@@ -126,6 +127,7 @@ for _ in range(2):
 """
 
 
+@pytest.mark.sampled
 def test_an_embedded_database_needs_no_unix_only_names(tmp_path):
     assert run_python(WITHOUT_UNIX, str(tmp_path)) == "[('2024-01-01 09:00:00',)]\nlocked\nlocked\n"
     assert (tmp_path / "count").read_text() == "2\n"

@@ -308,6 +308,7 @@ def test_one_that_is_forgotten_gives_back_what_it_has(database: Database) -> Non
     eventually(lambda: database.n_sessions == 0)  # a thread may hold on to the last statement for a moment
 
 
+@pytest.mark.sampled
 def test_a_program_that_ends_with_an_open_connection_says_nothing() -> None:
     program = """
 import asyncio

@@ -36,6 +36,7 @@ MOST: dict[str, Any] = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("more", [LEAST, MOST], ids=["least", "most"])
 def test_a_cluster_works_with_parameters_at_their_bounds(tmp_path: Path, more: dict[str, Any]) -> None:
     with nodes(tmp_path, (1_000_000, 1_000_000, 0), start=False, **more) as made:

@@ -69,6 +69,7 @@ def test_a_lost_conflict_is_tried_again(
     assert query(two, "SELECT price::integer FROM t") == [(211,)]
 
 
+@pytest.mark.sampled
 def test_it_gives_up_with_the_last_error(pair: tuple[Connection, Connection]) -> None:
     one, two = pair
     tries = []

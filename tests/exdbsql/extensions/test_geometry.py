@@ -10,6 +10,7 @@ EDGES = ("0", "-0", "5e-7", "-5e-7", "1", "1.0000005", "1e300", "Infinity", "-In
 OPERATORS = {"point": "~= << >> <<| |>> <^ >^", "box": "&& @> <@ ~= << >> &< &> <<| |>> &<| |&> <^ >^"}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("storage", ["memory", "disk"])
 @pytest.mark.parametrize("kind", OPERATORS)
 def test_an_index_finds_what_a_scan_finds(kind, storage, tmp_path):

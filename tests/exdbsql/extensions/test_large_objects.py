@@ -166,6 +166,7 @@ def test_discarded_objects_are_saved(database, tmp_path):
     assert "lo_put('1', 0, '\\x616263')" in save_replicated(database.engine, tmp_path).read_text()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("options", [{"db_segment_size": 4 << 20}, {"storage": "disk"}])
 @pytest.mark.rocksdb
 def test_pages_move_to_disk(tmp_path, monkeypatch, options):

@@ -66,6 +66,7 @@ def test_a_statement_uses_its_parameter_without_showing_it(client, shown, statem
     assert "$1" in texts and SECRET not in texts
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "statement",
     [

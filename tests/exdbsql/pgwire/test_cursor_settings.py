@@ -32,6 +32,7 @@ def rows(pg, monkeypatch):
     return send
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("sql", "expected"), [(TENANT, "2 4 6"), (STREAMED, "5 5 5")])
 @pytest.mark.parametrize(
     ("kind", "then"),

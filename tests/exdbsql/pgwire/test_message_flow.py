@@ -312,6 +312,7 @@ FLOWS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", FLOWS)
 def test_flow(pg, name):
     data, expected = FLOWS[name]

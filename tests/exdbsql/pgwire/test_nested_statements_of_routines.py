@@ -55,6 +55,7 @@ def test_an_error_undoes_everything(db):
     assert [one.payload for one in received] == ["x"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("start", ["DO $$ BEGIN PERFORM f(); END $$", "SELECT f()", "BEGIN; SELECT f(); COMMIT"])
 def test_utility_statements(db, start):
     body = """DECLARE k integer := 7; plan text; BEGIN
@@ -72,6 +73,7 @@ def test_utility_statements(db, start):
     assert rows(db, "SHOW TimeZone") == [("UTC",)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("statement", "state"),
     [
@@ -183,6 +185,7 @@ ENDLESS = "DO $$ BEGIN LOOP BEGIN {}; EXCEPTION WHEN OTHERS THEN END; END LOOP; 
 LOOPS = ["UPDATE t SET id = 1 WHERE id = 1", "PERFORM 1/0", "SET application_name = 'x'", "PERFORM pg_sleep(0.01)"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("sql", [*map(ENDLESS.format, LOOPS), "DO $$ BEGIN LOOP COMMIT; END LOOP; END $$"])
 def test_loops_obey_the_timeout_and_cancellation(db, sql):
     db.execute("INSERT INTO t VALUES (1); SET statement_timeout = 50")

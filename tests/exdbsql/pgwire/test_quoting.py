@@ -12,6 +12,7 @@ FORMS = {
 TEXT = "a';$1--"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("form", FORMS)
 def test_strings_in_utility_statements(pg, form):
     quoted = FORMS[form]

@@ -47,6 +47,7 @@ def stored_rows(session, setting):
     session.run(setting)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("setting", ["TimeZone = 'UTC'", "TimeZone = 'Europe/Berlin'", "DateStyle = 'German'"])
 @pytest.mark.parametrize("formats", [b"", b"\0\1"], ids=["text", "binary"])
 def test_large_results_are_encoded_alike(database, monkeypatch, formats, setting):

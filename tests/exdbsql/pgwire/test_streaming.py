@@ -67,6 +67,7 @@ def test_a_cursor_reads_a_result_that_no_memory_could_hold(connect, sql):
     assert len(first_rows(client, sql)) == 3
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "sql",
     [
@@ -159,6 +160,7 @@ CHANGES = [
 ]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_cursor_keeps_its_snapshot(connect, small_batches, change):
     client, other = connect(), connect()
@@ -201,6 +203,7 @@ MOVES = ["FETCH 3", "MOVE 50", "FETCH BACKWARD 20", "FETCH ABSOLUTE 150", "FETCH
 MOVES += ["FETCH LAST", "FETCH ABSOLUTE -30", "MOVE ALL", "FETCH ALL", "FETCH BACKWARD ALL", "FETCH RELATIVE 500"]
 
 
+@pytest.mark.sampled
 def test_a_streamed_cursor_moves_like_a_stored_one(connect, small_batches):
     client = connect()
     client.execute("BEGIN")
@@ -310,6 +313,7 @@ def read_endlessly(client, how):
         yield from client.cursor().stream(ENDLESS)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("how", ["query", "copy"])
 @pytest.mark.parametrize("by", ["request", "function", "timeout"])
 def test_a_stalled_result_can_be_cancelled(connect, service, how, by):

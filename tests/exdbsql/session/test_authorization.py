@@ -73,6 +73,7 @@ ROUTES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("first", ["SELECT 1", "BEGIN", "CREATE TEMP TABLE scratch (a int)"])
 @pytest.mark.parametrize("route", ROUTES)
 def test_revoke_applies_to_cached_plans(admin, app, route, first):
@@ -194,6 +195,7 @@ def test_roles_are_durable(tmp_path):
     con.close()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_disk", [False, True])
 def test_roles_in_a_cluster(tmp_path, is_disk):
     with nodes(tmp_path, (1, 1, 1), SCHEMA, is_disk=is_disk) as cluster:

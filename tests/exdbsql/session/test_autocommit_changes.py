@@ -159,6 +159,7 @@ def test_a_new_constraint_counts_at_once(connection: Connection) -> None:
     assert connection.execute("SELECT count(*) FROM t WHERE grp = 1").fetchall() == [(12,)]
 
 
+@pytest.mark.sampled
 def test_counting_from_many_threads_loses_nothing(database: Database, connection: Connection) -> None:
     def count() -> None:
         with database.connect() as own:

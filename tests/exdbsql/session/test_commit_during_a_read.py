@@ -106,6 +106,7 @@ def hold(database: Database, read: str, commit: str, state: str, points: Points)
     writer.close()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("read", "state", "points"),
     [

@@ -90,6 +90,7 @@ def test_a_linearizable_truncate_waits_for_the_rows_that_are_to_go(tmp_path: Pat
         assert other.execute(NAME).fetchall() == []
 
 
+@pytest.mark.sampled
 def test_a_linearizable_read_waits_for_what_a_local_one_does_not_see(tmp_path: Path) -> None:
     with nodes(tmp_path, ranks=(1, 1, 1)) as made:
         writer, reader = made.connect(0), made.connect(2)

@@ -54,6 +54,7 @@ def test_a_routine_stops_early(con, volatility):
     assert con.execute("SELECT DISTINCT f() FROM generate_series(1, 10)").fetchall() == [([70, 1, 5],)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("source", ["c", "SELECT id, b.v FROM t JOIN t b USING (id) ORDER BY id"])
 @pytest.mark.parametrize(
     ("before", "midway"),

@@ -50,6 +50,7 @@ def test_planning_waits_while_definitions_are_replaced(database: Database, monke
     assert seen == [[(1, "one")]]
 
 
+@pytest.mark.sampled
 @pytest.mark.usefixtures("tiny_switch_interval")
 def test_statements_beside_alter_table_and_indexes(database: Database) -> None:
     with database.connect() as con:

@@ -48,6 +48,7 @@ def versions_after_update(database, other):
     return database.engine.table("t").version_count()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "script",
     [
@@ -194,6 +195,7 @@ def check_same_traces(monkeypatch, *arguments):
 SEEDS = [0, *(pytest.param(seed, marks=pytest.mark.slow if seed < 4 else pytest.mark.soak) for seed in range(1, 30))]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("storage", ["memory", "disk"])
 @pytest.mark.parametrize("locks", ["wait", "optimistic"])

@@ -142,6 +142,7 @@ def outcome(connection, script):
     return sorted(cursor.fetchall(), key=repr) if cursor.description else cursor.rowcount
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("place", ["disk", pytest.param("auto", marks=pytest.mark.slow)])
 @pytest.mark.parametrize("name", CHANGES | BORDER_CASES)
 def test_batches_do_not_change_the_result(connect, monkeypatch, place, name):
@@ -175,6 +176,7 @@ def test_memory_does_not_grow_with_the_rows(connect, monkeypatch, name):
     assert peaks[2] - peaks[1] < 6000 * 50
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("order", ["id", "u DESC"])
 def test_a_range_passes_each_replaced_row_only_a_few_times(connect, monkeypatch, order):
     run(con := connect(), f"{TABLES};\nBEGIN;\nUPDATE t SET n = 0 WHERE id <> 900", 2000)
@@ -237,6 +239,7 @@ def test_a_waiter_runs_again_instead_of_missing_a_row_whose_new_key_is_not_recor
         assert update.result() == 1
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("clause", ["", "INITIALLY DEFERRED"])
 @pytest.mark.parametrize("is_large_first", [True, False])
 def test_a_load_locks_the_values_of_an_exclusion_constraint(connect, is_large_first, clause):

@@ -148,6 +148,7 @@ def test_an_older_snapshot_sees_no_load(con, open_folder):
         assert counts(reader) == {before + 600}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
 @pytest.mark.parametrize("load_wins", [False, True])
 @pytest.mark.parametrize(
@@ -191,6 +192,7 @@ def test_very_many_referenced_rows_are_locked_as_a_whole(con, open_folder):
     assert other.execute("DELETE FROM p WHERE id = 900").rowcount == 1
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("checkpoints", [False, True])
 @pytest.mark.parametrize("ddl", ["SELECT 1", f"DROP TABLE t;\nCREATE {TABLE}"], ids=["filled", "new"])
 def test_a_kill_leaves_all_rows_or_none(con, open_folder, tmp_path, monkeypatch, checkpoints, ddl):
@@ -219,6 +221,7 @@ def test_a_kill_leaves_all_rows_or_none(con, open_folder, tmp_path, monkeypatch,
     assert counts(open_folder("during")) == {501}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("owner", "step", "is_committed"),
     [

@@ -58,6 +58,7 @@ def check_intact(con: Connection, query: Query) -> None:
     con.commit()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("sql", ENDLESS.values(), ids=ENDLESS)
 def test_statement_timeout(filled: Database, connect: Connect, query: Query, sql: str) -> None:
     con = connect()
@@ -103,6 +104,7 @@ def test_a_savepoint_survives_a_cancelled_statement(filled: Database, con: Conne
     con.commit()
 
 
+@pytest.mark.sampled
 def test_work_mem(filled: Database, connect: Connect, query: Query) -> None:
     con = connect()
     con.execute("SET work_mem = '50MB'")
@@ -185,6 +187,7 @@ NESTED = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("sql", NESTED.values(), ids=NESTED)
 def test_nested_absurdly_deep(con: Connection, query: Query, sql: str) -> None:
     with pytest.raises(Error) as caught:

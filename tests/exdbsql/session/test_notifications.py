@@ -54,6 +54,7 @@ def test_a_failed_statement_sends_nothing(listener, arguments):
     assert arrived(listener) == ["next"]
 
 
+@pytest.mark.sampled
 def test_a_replay_sends_once_and_never_a_stale_payload(listener, con):
     update = "UPDATE t SET price = price + 1"
     listener.execute("INSERT INTO t (id) VALUES (1)")

@@ -121,6 +121,7 @@ def outcome(con, table, sql, runs):
     return count, sorted(con.execute(f"TABLE {table}")), sorted(con.execute(f"TABLE {table}_child"))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("locks", ["wait", "optimistic"])
 @pytest.mark.parametrize("variant", VARIANTS)
 def test_changes_equal_those_of_an_ordinary_table(variant, locks):

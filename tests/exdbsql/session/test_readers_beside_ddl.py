@@ -28,6 +28,7 @@ def sessions(request, tmp_path):
         reader.rollback()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("change", "rows"),
     [

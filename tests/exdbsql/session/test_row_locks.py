@@ -262,6 +262,7 @@ REVISE = "UPDATE c SET n = nextval('revs') WHERE id = 1 RETURNING n"
 UPSERT = "INSERT INTO c VALUES (1) ON CONFLICT (id) DO UPDATE SET n = nextval('revs') RETURNING n"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("first", "second", "level"),
     [

@@ -78,6 +78,7 @@ def failure(con, sql):
     return caught.value
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "policy",
     [

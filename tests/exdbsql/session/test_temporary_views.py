@@ -52,6 +52,7 @@ def owner(connect, query):
     return con
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("script", KEEPING)
 def test_a_view_keeps_its_result(owner, connect, query, script):
     run(connect(), script)
@@ -61,6 +62,7 @@ def test_a_view_keeps_its_result(owner, connect, query, script):
     assert query(owner, "TABLE w") == ROWS
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("script", DROPPING)
 def test_cascade_drops_a_view(owner, connect, query, script):
     run(connect(), script)
@@ -78,6 +80,7 @@ def test_both_sessions_rename(owner, connect, query):
     assert query(owner, "TABLE w") == ROWS
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("script", "has_ids", "is_kept"),
     [
@@ -123,6 +126,7 @@ INSERT = "INSERT INTO t DEFAULT VALUES RETURNING a"
 BODY = "CREATE FUNCTION pg_temp.g(k s.e) RETURNS int RETURN (SELECT a FROM s.one WHERE k = 'x')"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_own", [True, False])
 @pytest.mark.parametrize(
     ("definition", "script", "use"),

@@ -158,6 +158,7 @@ def test_a_forgotten_slot_is_invalidated(database, monkeypatch):
     overflow(con, [database.engine])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("version", "free_mb"), [(1, 35), (2, 5)])
 def test_a_result_that_exceeds_the_memory_leaves_its_changes_in_the_slot(database, monkeypatch, version, free_mb):
     run(con := database.connect(), f"{CREATE}; CREATE TABLE wide (v text)")
@@ -230,6 +231,7 @@ def test_a_forgotten_slot_of_a_cluster_is_invalidated(cluster, monkeypatch):
     overflow(con, [database.engine for database in cluster.databases.values()])
 
 
+@pytest.mark.sampled
 def test_a_temporary_slot_is_exclusive_and_ends_with_its_session(cluster, monkeypatch):
     monkeypatch.setattr(slots, "BUSY_S", 0)
     con, other = cluster.connect(0), cluster.connect(1)

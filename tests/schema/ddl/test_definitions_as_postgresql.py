@@ -171,6 +171,7 @@ OUR_OWN = [
 ]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("sql", "expected"), RECORDED + OUR_OWN)
 def test_a_statement_is_taken_or_refused_as_in_postgresql(sql: str, expected: str) -> None:
     made = Dictionary().with_all(parse_ddl(BASE))

@@ -179,6 +179,7 @@ def test_a_delta_gives_its_own_result_and_current_lookups(text):
     assert lookups(applied) == lookups(after) == lookups(anew)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("every", [7, pytest.param(1, marks=pytest.mark.slow)])
 def test_concurrent_deltas_conflict_or_equal_the_serial_result(every):
     pairs = list(itertools.product(STATEMENTS, repeat=2))[::every]

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+import pytest
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
@@ -103,6 +104,7 @@ def dictionaries(draw: st.DrawFn) -> Dictionary:
     return made
 
 
+@pytest.mark.sampled
 @settings(max_examples=60, deadline=None)
 @given(dictionaries())
 def test_printing_and_parsing_give_the_same_dictionary(made: Dictionary) -> None:

@@ -93,6 +93,7 @@ def test_any_word_names_tables_and_columns_of_definitions(part: int) -> None:
     assert set(answers(script)) == {0}
 
 
+@pytest.mark.sampled
 def test_any_word_names_an_output() -> None:
     with exdbsql.connect() as connection:
         cursor = connection.cursor()
@@ -123,6 +124,7 @@ HARD = [
 ]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("word", HARD)
 def test_statements_answer_the_same_with_any_word(word: str) -> None:
     assert answers(statements(CREATED + USED + CHANGED, word)) == answers(statements(CREATED + USED + CHANGED, PLAIN))

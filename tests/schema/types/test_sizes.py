@@ -77,6 +77,7 @@ def allocated_bytes(value):
         tracemalloc.stop()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", [*NAMES, "embedding", "pair", "textrange"])
 def test_the_estimates_are_close_to_the_allocated_memory(database, name):
     with database.connect() as con:

@@ -14,6 +14,7 @@ def failing_function(table):
     return fail
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("target", "broken"),
     [

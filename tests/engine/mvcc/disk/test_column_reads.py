@@ -78,6 +78,7 @@ def filled(con, key="PRIMARY KEY"):
     return con
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", [*EXACT, *INEXACT])
 def test_the_index_supplies_only_exact_values(connect, monkeypatch, kind):
     con = connect()
@@ -95,6 +96,7 @@ def test_the_index_supplies_only_exact_values(connect, monkeypatch, kind):
         both(con, "SELECT id, format('%L', v), b FROM {t} WHERE a = 1 ORDER BY id + 0")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", [0, 3, *(pytest.param(seed, marks=pytest.mark.slow) for seed in (1, 2))])
 def test_commits_own_writes_and_old_snapshots(connect, seed):
     chance, writer, reader = random.Random(seed), filled(connect(), "PRIMARY KEY" * (seed % 2)), connect()

@@ -49,6 +49,7 @@ def update_each(con, keys=range(100)):
         con.execute("UPDATE t SET v = v + 1 WHERE id = ?", (key,))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(4))
 def test_overlapping_snapshots_agree_with_a_model(connect, seed):
     rng, engine = Random(seed), connect().session.engine

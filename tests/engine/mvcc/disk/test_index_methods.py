@@ -102,6 +102,7 @@ def test_repeated_searches_in_a_snapshot_before_a_large_change(folder):
         check_searches(reader, ["tags @> '{0}'"] * 3 + ["tags @> '{1}'"])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "parts", ["a WITH =, r WITH &&", "r WITH -|-", "a WITH =, b WITH <>", "a WITH =", "b WITH <>, n inet_ops WITH &&"]
 )
@@ -124,6 +125,7 @@ def test_exclusions_refuse_the_same_rows(folder, parts):
         assert 5 < len(expected) < 55
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("clash", [50, 1000])
 def test_a_large_statement_meets_a_committed_or_own_row(folder, clash):
     with exdbsql.connect(folder) as con:

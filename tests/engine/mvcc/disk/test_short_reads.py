@@ -10,6 +10,7 @@ import exdbsql
 TESTS = ["", "AND b > 1", "AND b <= 1", "AND b = 1", "AND b = 1 AND c >= 1", "AND b = 1 AND c > 0 AND c < 2"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("columns", ["a, b", "a, b DESC", "a, b, c", "a, b NULLS FIRST, c DESC"])
 def test_both_stores_agree(columns):
     with closing(exdbsql.connect()) as con:

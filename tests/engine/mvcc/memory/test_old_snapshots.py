@@ -49,6 +49,7 @@ def grown(small, large):
     return [(sql, a, b) for sql, a, b in zip(READS, small, large, strict=True) if b > a + 300]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_own", [False, True])
 @pytest.mark.parametrize(
     "change",
@@ -90,6 +91,7 @@ def test_a_recent_snapshot_ignores_the_versions_that_an_old_one_keeps(sessions):
     assert grown(cost(900), cost(3600)) == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(3))
 def test_readers_of_several_ages_see_their_snapshots(sessions, monkeypatch, seed):
     for module in (apply_code, index_reads):

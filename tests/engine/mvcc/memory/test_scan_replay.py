@@ -58,6 +58,7 @@ def check(transaction: Transaction, store: StoredTable) -> None:
     assert transaction.scan(store) == rows
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(60))
 def test_lists_follow_the_commits(seed: int) -> None:
     rng = random.Random(seed)

@@ -188,6 +188,7 @@ def store(history):
     return history.store
 
 
+@pytest.mark.sampled
 def test_each_snapshot_has_its_rows(history, store):
     writes = history.writes(20)
     for snapshot, rows in enumerate(history.rows):
@@ -208,6 +209,7 @@ def test_a_result_outlives_its_snapshot(history, store):
     assert set(keys) == {key for key in rows if rows[key][1] == 0}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("count", [0, 5, 300])
 def test_batches_ignore_the_commits_between_them(history, store, count):
     odd = store.scan(3, lambda rows: [row for row in rows if row[2] % 2], False, key_of)
@@ -276,6 +278,7 @@ def test_changes_are_known_until_they_are_pruned(history, store):
         assert dict(store.rows_at(snapshot)) == rows
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("done", [0, 5, 40])
 def test_an_interrupted_commit_can_be_finished(history, store, done):
     writes = history.writes(40)
@@ -286,6 +289,7 @@ def test_an_interrupted_commit_can_be_finished(history, store, done):
         assert set(store.lookup(store.indexes["by_a"], [0], snapshot)) == {key for key in rows if rows[key][1] == 0}
 
 
+@pytest.mark.sampled
 def test_lookups_are_exact(history, store):
     for index in (store.primary, store.indexes["by_a"], store.indexes["by_both"]):
         values = {index.value_of(row) for rows in history.rows for row in rows.values() if row[0] < 200}
@@ -296,6 +300,7 @@ def test_lookups_are_exact(history, store):
         assert not store.may_contain(index, values.difference(found.values()))
 
 
+@pytest.mark.sampled
 def test_a_seek_merges_own_writes(history, store):
     index = store.indexes["by_a"]
     for view, rows in history.views():
@@ -307,6 +312,7 @@ def test_a_seek_merges_own_writes(history, store):
             assert short is None or len(set(short) & set(expected)) == len(short) == min(100, len(expected))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("reverse", [False, True])
 @pytest.mark.parametrize(("name", "low", "high"), [(None, 50, 200), ("by_a", 3, 20), ("by_both", (3,), (9,))])
 def test_a_range_is_read_in_order(history, store, name, low, high, reverse):
@@ -395,6 +401,7 @@ def in_other_layout(rows):
     return {key: row and TO_OTHER.convert(row) for key, row in rows.items()}
 
 
+@pytest.mark.sampled
 def test_both_stores_of_a_takeover_stay_exact(history, store):
     new, inheritance = successor(store, OTHER, TO_OTHER, 4, range(50))
     rows = in_other_layout(changed(history.rows[3], dict.fromkeys(range(50))))
@@ -414,6 +421,7 @@ def test_both_stores_of_a_takeover_stay_exact(history, store):
         check_reads(store, snapshot, rows)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("snapshot", [1, 3])
 def test_a_borrower_ignores_later_commits(history, store, snapshot):
     altered = AlteredTable.unaltered(store, snapshot)

@@ -43,6 +43,7 @@ def rows(con: Any, sql: str) -> list[tuple[Any, ...]]:
     return con.execute(sql).fetchall()  # type: ignore[no-any-return]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("number", range(len(QUERIES)))
 def test_a_tool_s_query_returns_the_expected_rows(con: Any, number: int) -> None:
     oids = dict(rows(con, "SELECT relname, oid FROM pg_class WHERE relname IN ('p', 'q')"))

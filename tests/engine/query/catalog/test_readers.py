@@ -54,6 +54,7 @@ def rows(con, sql, *values):
     return sorted(con.execute(sql, values).fetchall(), key=repr)
 
 
+@pytest.mark.sampled
 def test_every_key_finds_the_rows_of_a_full_scan(con, monkeypatch):
     monkeypatch.setattr(source, "_FEW_PARTS", 10_000)
     assert rows(con, "SELECT relkind FROM pg_class WHERE relname = 'shelf'") == [("r",)]

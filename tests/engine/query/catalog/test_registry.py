@@ -68,6 +68,7 @@ def test_references_between_the_catalogs_resolve(con):
     assert max(REGISTRY.signatures) < min(map(first_oid, manifests()))
 
 
+@pytest.mark.sampled
 def test_every_catalog_has_rows_of_its_columns_and_an_oid(con):
     for view in system_relations().values():
         name = f"{view.schema}.{view.name}"

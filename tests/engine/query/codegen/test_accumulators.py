@@ -34,6 +34,7 @@ def peak_bytes(con, sql):
         tracemalloc.stop()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "sql",
     [

@@ -117,6 +117,7 @@ def check(script, seeds, compiled):
     return old
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("script", [s for s in SCRIPTS if s.stem in SHORT], ids=lambda path: path.stem)
 def test_some_scripts(script, compiled):
     assert len(check(script, range(2), compiled)) >= 3

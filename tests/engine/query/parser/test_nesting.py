@@ -142,6 +142,7 @@ print(con.execute("SELECT 1").fetchall())
 """
 
 
+@pytest.mark.sampled
 def test_absurd_depth_is_an_error_and_the_interpreter_lives() -> None:
     done = forked.run([sys.executable, "-c", ABSURD], timeout=120)
     assert done.returncode == 0, done.stderr

@@ -141,12 +141,14 @@ def plan(con: Connection, condition: str) -> str:
     )
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("index", "condition"), USED)
 def test_an_index_is_used(con: Connection, index: str, condition: str) -> None:
     fill(con)
     assert f"using {index} " in plan(con, condition)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("index", "condition"), UNUSED)
 def test_an_index_that_does_not_serve_is_not_used(con: Connection, index: str, condition: str) -> None:
     fill(con)

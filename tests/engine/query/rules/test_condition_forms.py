@@ -91,6 +91,7 @@ def test_a_looked_up_value_chooses_the_plan(sizes, rest):
     assert sizes.flat(query, ("none",)) == []
 
 
+@pytest.mark.sampled
 def test_conditions_do_not_grow_with_the_nesting(sizes):
     query = "SELECT id, free FROM t"
     for _ in range(30):

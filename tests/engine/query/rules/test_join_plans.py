@@ -52,6 +52,7 @@ def check(sizes, monkeypatch):
     return check
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ["INNER", "LEFT"])
 @pytest.mark.parametrize(
     "right",

@@ -90,6 +90,7 @@ def test_a_subquery_with_a_limit_or_a_volatile_call_runs_once(sizes):
     assert run("SELECT currval('calls')").fetchall() == [(1010,)]
 
 
+@pytest.mark.sampled
 def test_nulls_give_the_same_answers_without_the_rules(sizes, monkeypatch):
     tests = [
         form.format(outer, inner, rows)

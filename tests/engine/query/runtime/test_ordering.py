@@ -64,6 +64,7 @@ def test_few_rows(count: int) -> None:
     assert ordered is not rows
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("pool", POOLS)
 @pytest.mark.parametrize("descending", [False, True])
 @pytest.mark.parametrize("nulls_first", [False, True])

@@ -80,6 +80,7 @@ def close(a: object, b: object) -> bool:
     return a == b
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(80))
 def test_random_windows(seed: int) -> None:
     rng = random.Random(seed)
