@@ -37,6 +37,7 @@ class NodeLockHost:
         self.service = LockService(self._core.id, self, weak)
         self.advisory = AdvisoryWatch(self._core.id, self.service, self.now, self._awaits_leader)
         ready_loop.proposals.submit_locked = self.submit
+        ready_loop.send_lock_requests = self.service.send_requests
         self._core.health.judge.may_hold_locks = self._may_hold_locks
 
     def _awaits_leader(self) -> bool:

@@ -83,6 +83,7 @@ class ReadyLoop:
         is_far: whether the network takes most of the time that a commit takes.
         request_queue, wakeups, strand: the listener's; unused ones before the node's incarnation has begun.
         flush_locks: sends the lock messages of a turn.
+        send_lock_requests: sends only those for the leader, so that they share a write with the replica's messages.
         submitted: the number of groups of commands so far.
         transport: None before that.
         ended: the node's incarnation is over, and nothing is done any more.
@@ -107,6 +108,7 @@ class ReadyLoop:
         self.strand = Strand()
         self.transport: TcpTransport | None = None
         self.flush_locks: Callable[[], None] = lambda: None
+        self.send_lock_requests: Callable[[], None] = lambda: None
         self.submitted = 0
         self.is_far = False
         self.ended = False
@@ -302,8 +304,8 @@ class ReadyLoop:
             if message is not packed and not is_repeated:
                 packed, data = message, transport.pack([CONSENSUS, to_wire(message)])
             transport.send_packed(to, data, self._channels.choose(to, message, len(data)), may_drop=True)
-        if self.strand.fibers is None:  # nothing else would share the write, and what follows may take long
-            transport.turn.flush()
+        self.send_lock_requests()
+        transport.turn.flush()  # the peers work while this node applies entries and serves its clients
 
     def _tell_in_time(self) -> bool:
         """Send the commit index to followers if no recent message carried it. Return whether that is to be done now."""

@@ -5,7 +5,7 @@ until asyncio has work:
 
 1. It reads each ready socket that has a direct reader. Requests begin in fibers (fibers.py).
 2. It calls what was posted, and what those calls post. Posted calls run the replica and resume fibers.
-3. It calls what was left for the end of the turn. Each peer gets the messages of the whole turn in one write.
+3. It calls what was left for the end of the turn. Each peer gets its remaining messages in one write.
 
 Other threads use the same queue as step 2. They write to a socket only if the loop is waiting.
 

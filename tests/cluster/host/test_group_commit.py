@@ -14,6 +14,8 @@ import pytest
 from exdbsql.cluster.host.proposals import Proposals
 from exdbsql.cluster.threads.request_queue import Submission
 from exdbsql.cluster.transport import link
+from exdbsql.cluster.transport.frames import CONSENSUS
+from exdbsql.cluster.transport.wire import FrameReader
 from exdbsql.schema.errors import Error
 from waiting import DEADLINE_S, eventually
 
@@ -103,3 +105,21 @@ def test_a_node_that_never_listened_leaves_nothing_open(tmp_path: Path) -> None:
         del made, nodes, hosted
         gc.collect()
     assert not [str(one.message) for one in warned if one.category is ResourceWarning]
+
+
+def test_a_served_node_sends_its_messages_before_it_applies(tmp_path: Path) -> None:
+    unsent: list[list[int]] = []
+    with cluster(tmp_path, shared=True) as made:
+        for hosted in made.nodes.values():
+
+            def apply(*entry, apply=hosted.machine.apply, turn=hosted.node._runtime.ready_loop.transport.turn):
+                data = b"".join(frame for one in turn._waiting for frame in one._unsent)
+                unsent.append([frame[0] for frame in FrameReader().feed(data)])
+                return apply(*entry)
+
+            hosted.machine.apply = apply
+        for node_id, hosted in made.nodes.items():
+            hosted.put("a", node_id)
+        made.same_state()
+    assert len(unsent) == 9
+    assert not any(CONSENSUS in kinds for kinds in unsent)
