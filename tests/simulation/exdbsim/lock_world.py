@@ -110,9 +110,16 @@ class Session:
         requests = [LockRequest(self.owner, self.space, {key}, mode, waits) for key, mode in wanted]
         request = self.pending = requests[0]
         request.notify = partial(self.answered_all, wanted)
-        self.service.client.acquire(*requests)
+        self.acquire(requests)
         if self.world.rng.random() < 0.1:
             self.later(partial(self.time_out, request), 40)
+
+    def acquire(self, requests):
+        """Sessions with odd numbers act as fibers of the node's loop, and the others as threads."""
+        if self.owner[1] % 2 and self.service.take_if_free(requests):
+            requests[0].notify(GRANTED)
+        else:
+            self.service.client.acquire(*requests)
 
     def may_wait(self):
         return self.world.rng.random() < 0.9
