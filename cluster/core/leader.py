@@ -1,6 +1,7 @@
 """The leader role: log replication, the commit rule and leadership transfer.
 
-`flush` builds Appends once per turn of the host, so all proposals of a turn share one message per follower.
+`flush` builds Appends once per turn of the host, so all proposals of a turn share one message per follower. Those of
+several turns can share one too (batching.py).
 
 The commit rule is Raft's: an entry of the leader's term that a quorum holds is committed, with all earlier entries.
 Acknowledgements of recovering nodes count (R6 b). For a recovering node, the leader appends a RECOVERY entry that names
@@ -27,6 +28,7 @@ from typing import TYPE_CHECKING, Final
 import msgpack
 
 from exdbsql.cluster.core.backlog import Backlog
+from exdbsql.cluster.core.batching import Batching
 from exdbsql.cluster.core.configuration import Configuration
 from exdbsql.cluster.core.entries import (
     COMMAND,
@@ -72,6 +74,7 @@ class Leader:
         self.core = core
         self.progress: dict[int, Progress] = {}
         self.backlog = Backlog(core.config)
+        self.batching = Batching(core)
         self.heartbeat_at = 0
         self._site_heartbeat_at = self._site_batch_at = 0
         self._is_site_batch = False
@@ -208,6 +211,7 @@ class Leader:
         """Heartbeats; and check-quorum: a leader that a quorum no longer answers steps down."""
         c = self.core
         self.telling = True
+        self.batching.tick()
         self.sync_members()
         self._pace_snapshots()
         self._release_unneeded()
@@ -334,8 +338,10 @@ class Leader:
             c.read_service.flush()
         if self._asking:
             self._prefer_asking()
+        if self.batching.released != c.log.last_index:
+            self.batching.advance(is_urgent=self._urgent > c.commit or self.handing_to is not None)
         for node_id, p in self.progress.items():
-            lacks_nothing = p.next > c.log.last_index and p.sent_commit >= c.commit and p.state == REPLICATE
+            lacks_nothing = p.next > self.batching.released and p.sent_commit >= c.commit and p.state == REPLICATE
             if lacks_nothing or node_id not in c.present:
                 continue
             if node_id in c.sites.ids:
@@ -456,10 +462,10 @@ class Leader:
         return p.sent_commit < self._news_for_all or p.sent_commit < self._news.get(to, 0)
 
     def owes_news(self) -> bool:
-        """Whether a connected follower, other than a site, has not been sent the whole log or the commit index."""
+        """Whether a connected follower, other than a site, has not been sent the last batch or the commit index."""
         c = self.core
         for node_id, p in self.progress.items():
-            is_behind = p.sent_commit < c.commit or p.next <= c.log.last_index
+            is_behind = p.sent_commit < c.commit or p.next <= self.batching.released
             if is_behind and node_id in c.present and node_id not in c.sites.ids:
                 return True
         return False

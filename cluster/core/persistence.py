@@ -13,16 +13,19 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.cluster.core.configuration import Configuration
 from exdbsql.cluster.core.entries import Append
-from exdbsql.cluster.core.messages import HealthReport
+from exdbsql.cluster.core.messages import HealthReport, Heartbeat, LeaderCheck, Outcomes, ReadReply
 from exdbsql.cluster.core.phases import ENDED, LEADER
 from exdbsql.cluster.core.ready import OutcomeMark, Save
 
 if TYPE_CHECKING:
     from exdbsql.cluster.core.raft import Core
+
+_SILENT_ON_DISK: Final = (Append, Heartbeat, ReadReply, LeaderCheck, HealthReport, Outcomes)
+"""A leader's usual messages. They promise nothing about its saved entries."""
 
 
 class Persistence:
@@ -79,12 +82,17 @@ class Persistence:
     def may_wait(self) -> bool:
         """Whether only a leader's new entries are unsaved, and the turn's output does not depend on their save.
 
-        An Append promises nothing about the sender's disk. The leader counts itself only for saved entries.
+        The leader counts itself only for saved entries.
         """
         c = self.core
         if c.role != LEADER or c.unsaved_from is None or c.hard_changed or c.marker or c.events:
             return False
-        return all(isinstance(message, (Append, HealthReport)) for _, message in c.out)
+        return all(isinstance(message, _SILENT_ON_DISK) for _, message in c.out)
+
+    def awaits_batch(self) -> bool:
+        """Whether a leader's unsaved entries all belong to its next batch."""
+        c = self.core
+        return c.unsaved_from is not None and c.unsaved_from > max(c.leading.batching.released, c.commit)
 
     def precedes_marker(self) -> bool:
         """Whether the pending marker ends the phase `founded`, and must therefore follow the save (rule 5)."""

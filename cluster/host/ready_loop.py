@@ -56,6 +56,9 @@ SLOW_S: Final = 0.02
 GATHER_S: Final = 0.001
 """The longest time for which submissions wait for the next thread to wake up."""
 
+FAR_S: Final = 0.0002
+"""A longer round trip to the nearest node is most of what a commit takes. Loopback has 10 µs."""
+
 NEWS_S: Final = 0.005
 """The longest delay of the commit index to followers that do not wait for it."""
 
@@ -134,6 +137,14 @@ class ReadyLoop:
     def _ring(self, action: Callable[..., object], arguments: tuple[Any, ...]) -> None:
         self.schedule_run()
         action(*arguments)
+
+    def measure_links(self) -> None:
+        """Decide whether commits may wait for each other. Called periodically."""
+        if self.transport is not None:
+            self.is_far = self.transport.round_trip_s() > FAR_S
+            leading = self.replica.core.leading
+            may_batch = self._disk is not None and bool(leading.progress) and not self.is_far
+            leading.batching.is_enabled = may_batch and self.transport.are_peers_near()
 
     def submit_all(self, submissions: list[Submission]) -> None:
         """Give the commands of one window to the replica."""

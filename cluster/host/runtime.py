@@ -97,9 +97,6 @@ BACKLOG_BYTES: Final = 1 << 30
 SHORT_LOG_BYTES: Final = 24 << 20
 """The `ReplicaConfig.compact_bytes` of a node with little memory, and of a durable one, whose data may exceed it."""
 
-FAR_S: Final = 0.0002
-"""Where the network takes longer than this to the nearest node and back, in s, it is most of what a commit takes. (Loopback has 10 µs.)"""
-
 INCARNATION_BITS: Final = 62
 """The size of the random number that identifies one start of a node."""
 
@@ -412,7 +409,7 @@ class Runtime:
         if loop.time() >= self._status_at:
             self._status_at = loop.time() + STATUS_S
             self._refresh()
-            self.ready_loop.is_far = self._transport is not None and self._transport.round_trip_s() > FAR_S
+            self.ready_loop.measure_links()
             self.coordinator.settle_orphans()
             self.coordinator.peers.tick(self.connected(), self.status.sites)
             self.apply_wait.ask_again()

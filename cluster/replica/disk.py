@@ -157,6 +157,8 @@ class DiskWriter:
             self.persist(self._capture)
 
     def _capture(self) -> None:
+        if self._replica.core.unsaved_from is not None:
+            return  # later records would refer to entries that only the unfinished checkpoint has
         checkpoint = self._replica.checkpoint()
         if checkpoint is not None:
             self._disk.begin_checkpoint(checkpoint)

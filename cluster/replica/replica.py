@@ -169,8 +169,9 @@ class Replica:
             applier.passed = []
         save = None
         if self.config.durable:
-            if (core.out or core.applied > applied) and core.persistence.may_wait():
-                self.has_ready = True
+            awaits_batch = core.role == LEADER and core.persistence.awaits_batch()
+            if (awaits_batch or core.out or core.applied > applied) and core.persistence.may_wait():
+                self.has_ready |= not awaits_batch
             elif not (core.remove_marker and core.unsaved_snapshot and applier.missed):  # a state that nobody holds
                 save = core.persistence.take(applier.outcome_mark)
             if core.marker is not None:

@@ -44,6 +44,9 @@ QUEUED_LIMIT: Final = 4 * 1024 * 1024
 LINGER_S: Final = 0.3
 """For how long a polled connection that is closed waits for the other end to close too, in s: TCP repeats what was lost after 0.2."""
 
+NEAR_S: Final = 0.001
+NEAR_FOR_S: Final = 10.0
+"""A peer that answers a ping within `NEAR_S` counts as near for so long. A busy peer answers only few that soon."""
 
 _MIN_RTT: Final = struct.Struct("=148xI")
 """tcpi_min_rtt, in µs, within Linux's struct tcp_info (include/uapi/linux/tcp.h)."""
@@ -153,7 +156,7 @@ class Link(asyncio.Protocol):
         self.node_id = -1
         self.incarnation = 0
         self.channel = ""
-        self.last_heard = self.last_pinged = 0.0
+        self.last_heard = self.last_pinged = self._near_until = 0.0
         self.last_pong = 0
         self.deciding = False
         self.problem: Exception | None = None
@@ -215,6 +218,14 @@ class Link(asyncio.Protocol):
     def round_trip_s(self) -> float:
         """The minimum observed round-trip time in seconds, or 0 if the system does not report it."""
         return 0.0 if self._transport is None else _round_trip_s(self._transport.get_extra_info("socket"))
+
+    def is_near(self) -> bool:
+        """Whether the peer is near. Calls send the pings that measure it, because TCP cannot see beyond a proxy."""
+        left_s = self._near_until - monotonic()
+        if left_s < 0.8 * NEAR_FOR_S and self.last_pong == self._pings:
+            self.ping()
+            self.flush()
+        return left_s > 0
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
@@ -308,6 +319,8 @@ class Link(asyncio.Protocol):
                 elif kind == PONG and self.was_admitted:
                     if len(frame) > 1 and type(frame[1]) is int:
                         self.last_pong = frame[1]
+                        if self.last_pong == self._pings and self.last_heard < self.last_pinged + NEAR_S:
+                            self._near_until = self.last_heard + NEAR_FOR_S
                 else:
                     self._owner.frame_received(self, frame)
         except ProtocolError as error:

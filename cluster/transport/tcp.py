@@ -307,8 +307,14 @@ class TcpTransport:
 
     def round_trip_s(self) -> float:
         """The round-trip time to the nearest peer that is no site, in seconds, or 0 if unknown."""
-        links = [self._control_link(peer) for peer in self._peers.values() if peer.up and not peer.is_site]
-        return min((link.round_trip_s() for link in links if link is not None), default=0.0)
+        return min(map(Link.round_trip_s, self._hub_links()), default=0.0)
+
+    def are_peers_near(self) -> bool:
+        """See :meth:`Link.is_near`. Sites do not count."""
+        return all([*map(Link.is_near, self._hub_links())])
+
+    def _hub_links(self) -> list[Link]:
+        return [*filter(None, (self._control_link(one) for one in self._peers.values() if one.up and not one.is_site))]
 
     def send(self, node_id: int, frame: list[Any], lane: int | None = None, may_drop: bool = False) -> bool:
         """Send a frame; False if the node is not up, and the frame is dropped.

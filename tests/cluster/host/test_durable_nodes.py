@@ -203,3 +203,13 @@ def test_a_node_without_a_disk_is_refused(tmp_path: Path) -> None:
         made.nodes[2].join()
         assert isinstance(made.nodes[2].error, ClusterError)
         assert "disk: False" in str(made.nodes[2].error.detail) + str(made.nodes[2].error)
+
+
+def test_a_leader_batches_only_while_its_followers_answer_pings_soon(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr("exdbsql.cluster.transport.link.NEAR_FOR_S", 0.3)
+    monkeypatch.setattr("exdbsql.cluster.transport.link.NEAR_S", 60.0)
+    with durable_cluster(tmp_path) as made:
+        batchings = [one.node._runtime.replica.core.leading.batching for one in made.nodes.values()]
+        eventually(lambda: sum(one.is_enabled for one in batchings) == 1)
+        monkeypatch.setattr("exdbsql.cluster.transport.link.NEAR_S", 0.0)
+        eventually(lambda: not any(one.is_enabled for one in batchings))

@@ -42,6 +42,18 @@ def counts_itself_before_it_has_saved(replica: Replica) -> None:
     core.append = patched  # type: ignore[method-assign]
 
 
+def takes_waiting_entries_for_saved(replica: Replica) -> None:
+    """A leader counts itself for the entries of its next batch."""
+    core, awaits_batch = replica.core, replica.core.persistence.awaits_batch
+
+    def patched() -> bool:
+        if awaits := awaits_batch():
+            core.stable = core.log.last_index
+        return awaits
+
+    core.persistence.awaits_batch = patched
+
+
 def takes_all_it_holds_for_committed(replica: Replica) -> None:
     """A start applies what was saved, whether a quorum had it or not."""
     saving = replica.core.persistence

@@ -1,0 +1,105 @@
+"""A durable leader holds new entries back while a batch is in flight."""
+
+import pytest
+
+from exdbsim import broken_disks
+from exdbsim.checks import Violation
+from exdbsim.runs import first_failure, run_seed
+from exdbsim.world import World
+from exdbsql.cluster.core.batching import SMALL_BYTES
+from exdbsql.cluster.core.entries import Append
+from exdbsql.cluster.replica.disk import DiskWriter
+
+
+class Batches(World):
+    """Several clients commit at once, and the links are near most of the time."""
+
+    waits = 0
+
+    def run(self):
+        for _ in range(2):
+            self.at(1500, self.client)
+        super().run()
+
+    def tick(self, node, incarnation):
+        node.replica.core.leading.batching.is_enabled = self.rng.random() < 0.9
+        super().tick(node, incarnation)
+        if node.up:
+            node.keeper.tick()
+            checkpoint = node.disk._under_way
+            is_new = checkpoint and node.disk._records_before == len(node.disk._records)
+            if is_new and checkpoint.log_index + len(checkpoint.save.entries) > node.disk.last_index:
+                raise Violation(f"node {node.id} has entries only in an unfinished checkpoint")
+
+    def turn(self, node):
+        super().turn(node)
+        core = node.replica.core
+        if node.up and core.leader == node.id and core.stable > node.disk.last_index:
+            raise Violation(f"node {node.id} counts entry {core.stable}, and its disk ends with an earlier one")
+        self.waits += node.up and core.leader == node.id and core.stable < core.log.last_index
+
+
+@pytest.mark.parametrize(
+    "seeds", [pytest.param(range(12), marks=pytest.mark.slow), pytest.param(range(12, 400), marks=pytest.mark.soak)]
+)
+def test_batches_lose_nothing(seeds):
+    assert sum(run_seed(seed, disks=True, kind=Batches).waits for seed in seeds) > 10 * len(seeds)
+
+
+@pytest.mark.slow
+def test_a_leader_that_counts_waiting_entries_is_found():
+    breaker = broken_disks.takes_waiting_entries_for_saved
+    assert first_failure(range(40), breaker, ranks=(1, 1, 1), says="its disk ends with", disks=True, kind=Batches)
+
+
+@pytest.mark.slow
+def test_a_checkpoint_of_waiting_entries_is_found(monkeypatch):
+    def capture(writer):
+        if checkpoint := writer._replica.checkpoint():
+            writer._disk.begin_checkpoint(checkpoint)
+
+    monkeypatch.setattr(DiskWriter, "_capture", capture)
+    assert first_failure(range(40), bool, ranks=(1, 1, 1), says="unfinished checkpoint", disks=True, kind=Batches)
+
+
+class InFlight:
+    """A leader has sent one entry. `appends` lists what one follower is sent afterwards."""
+
+    def __init__(self):
+        world = self.world = World(0, gentle=True, ranks=(1, 1, 1), disks=True, lazy=False)
+        world.settle()
+        (self.leader,) = (node for node in world.nodes if node.replica.core.leader == node.id)
+        self.core = self.leader.replica.core
+        self.core.leading.batching.is_enabled = True
+        self.submit()
+        self.index, self.appends, post = self.core.log.last_index, [], world.post
+
+        def noting(sender, to, message):
+            if isinstance(message, Append) and to == (self.leader.id + 1) % 3:
+                self.appends.append((len(message.entries), message.commit))
+            post(sender, to, message)
+
+        world.post = noting
+
+    def submit(self, command=None):
+        self.leader.replica.submit(command or self.leader.machine.command(self.world.rng))
+        self.world.turn(self.leader)
+
+
+def test_waiting_entries_share_one_append_with_the_commit_index():
+    one = InFlight()
+    one.submit()
+    one.submit()
+    assert not one.appends and one.leader.disk.last_index == one.index
+    assert one.world.run_until(one.world.now + 40, lambda: one.core.applied == one.index + 2)
+    assert one.appends == [(2, one.index), (0, one.index + 2)]
+
+
+@pytest.mark.parametrize("reason", ["far", "large", "late"])
+def test_entries_do_not_wait(reason):
+    one = InFlight()
+    one.core.leading.batching.is_enabled = reason != "far"
+    for _ in range(2 * (reason == "late")):
+        one.leader.replica.tick(one.world.now)
+    one.submit(bytes(SMALL_BYTES + 1) if reason == "large" else None)
+    assert one.appends == [(1, one.index - 1)] and one.leader.disk.last_index == one.index + 1
