@@ -79,13 +79,18 @@ class Persistence:
         c = self.core
         return not (c.config.durable and c.holds_what_it_promised and (c.hard_changed or self._is_saving_term))
 
+    def lacks_only_entries(self) -> bool:
+        """Whether entries are unsaved, and nothing else in this turn needs the disk."""
+        c = self.core
+        return c.unsaved_from is not None and not (c.hard_changed or c.unsaved_snapshot or c.marker or c.events)
+
     def may_wait(self) -> bool:
         """Whether only a leader's new entries are unsaved, and the turn's output does not depend on their save.
 
         The leader counts itself only for saved entries.
         """
         c = self.core
-        if c.role != LEADER or c.unsaved_from is None or c.hard_changed or c.marker or c.events:
+        if c.role != LEADER or not self.lacks_only_entries():
             return False
         return all(isinstance(message, _SILENT_ON_DISK) for _, message in c.out)
 

@@ -137,7 +137,8 @@ class Replica:
         """Take the pending work (:class:`Ready`).
 
         Other nodes should not wait for this one. Sending, applying and a leader's save therefore take separate turns,
-        in that order. The host must take all turns before it delivers the next message.
+        in that order. A follower with clients also applies its saved entries before it saves new ones, so the clients
+        continue during the sync. The host must take all turns before it delivers the next message.
 
         Raises:
             InternalError: an invariant is violated. They are checked only with `debug`.
@@ -147,7 +148,8 @@ class Replica:
         if self._outbox.unsettled or not self._own.may_propose:
             self._route_proposals()
         core.flush()
-        if core.out and applied < core.commit and not self._put_off and not self._is_last_turn():
+        applies_first = applied < core.stable and applied < core.commit and self._would_delay_clients()
+        if core.out and applied < core.commit and not (applies_first or self._put_off or self._is_last_turn()):
             self._put_off = self.has_ready = True
         else:
             self._put_off = False
@@ -167,6 +169,9 @@ class Replica:
         if applier.passed:
             core.events += applier.passed
             applier.passed = []
+        if applies_first and core.applied > applied and core.persistence.lacks_only_entries():
+            outcomes, applier.outcomes, self.has_ready = applier.outcomes, [], True
+            return Ready(None, None, False, [], outcomes, [])  # the replies wait for the save
         save = None
         if self.config.durable:
             awaits_batch = core.role == LEADER and core.persistence.awaits_batch()
@@ -186,6 +191,12 @@ class Replica:
         core.marker, core.remove_marker, core.out, core.events = None, False, [], []
         applier.outcomes = []
         return ready
+
+    def _would_delay_clients(self) -> bool:
+        """Whether a follower that has readers or writers is about to save entries."""
+        core = self.core
+        has_clients = core.clock_ms < core.lease.until_ms or self.is_proposing
+        return self.config.durable and has_clients and core.role != LEADER and core.persistence.lacks_only_entries()
 
     def tell(self) -> None:
         """Send all followers the entries and the commit index that a `lazy` leader has held back."""

@@ -1,5 +1,7 @@
 """A durable leader holds new entries back while a batch is in flight."""
 
+from itertools import pairwise
+
 import pytest
 
 from exdbsim import broken_disks
@@ -7,7 +9,7 @@ from exdbsim.checks import Violation
 from exdbsim.runs import first_failure, run_seed
 from exdbsim.world import World
 from exdbsql.cluster.core.batching import SMALL_BYTES
-from exdbsql.cluster.core.entries import Append
+from exdbsql.cluster.core.entries import Append, AppendReply
 from exdbsql.cluster.replica.disk import DiskWriter
 
 
@@ -30,6 +32,13 @@ class Batches(World):
             is_new = checkpoint and node.disk._records_before == len(node.disk._records)
             if is_new and checkpoint.log_index + len(checkpoint.save.entries) > node.disk.last_index:
                 raise Violation(f"node {node.id} has entries only in an unfinished checkpoint")
+
+    def post(self, sender, to, message):
+        node = self.nodes[sender]
+        is_promise = isinstance(message, AppendReply) and message.success and node.replica.core.holds_what_it_promised
+        if is_promise and message.match > node.disk.last_index:
+            raise Violation(f"node {sender} acknowledges the unsaved entry {message.match}")
+        super().post(sender, to, message)
 
     def turn(self, node):
         super().turn(node)
@@ -103,3 +112,25 @@ def test_entries_do_not_wait(reason):
         one.leader.replica.tick(one.world.now)
     one.submit(bytes(SMALL_BYTES + 1) if reason == "large" else None)
     assert one.appends == [(1, one.index - 1)] and one.leader.disk.last_index == one.index + 1
+
+
+def test_a_follower_answers_its_client_before_a_save_and_the_leader_after_it():
+    one = InFlight()
+    one.world.settle()
+    follower = one.world.nodes[(one.leader.id + 1) % 3]
+    number = follower.replica.submit(follower.machine.command(one.world.rng))
+    turns, keep = [], follower.keep
+    follower.keep = lambda ready: (turns.append(ready), keep(ready))
+    one.world.deliver_later = lambda *message: one.world.at(2, lambda: one.world.deliver(*message))
+    one.world.turn(follower)
+    one.world.at(3, one.submit)
+    one.world.run_until(one.world.now + 20)
+    answer, save = next(pair for pair in pairwise(turns) if number in dict(pair[0].outcomes))
+    assert answer.save is None and not answer.messages
+    assert save.save.first_index == save.messages[0][1].match == one.index + 2
+
+
+@pytest.mark.slow
+def test_a_reply_that_leaves_with_the_outcomes_is_found():
+    breaker = broken_disks.replies_when_it_applies
+    assert first_failure(range(40), breaker, ranks=(1, 1, 1), says="unsaved entry", disks=True, kind=Batches)

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from exdbsql.cluster.core.entries import Entry
 from exdbsql.cluster.core.phases import LEFT
-from exdbsql.cluster.core.ready import Checkpoint, Save
+from exdbsql.cluster.core.ready import Checkpoint, Ready, Save
 from exdbsql.cluster.replica.replica import Replica
 
 
@@ -52,6 +52,19 @@ def takes_waiting_entries_for_saved(replica: Replica) -> None:
         return awaits
 
     core.persistence.awaits_batch = patched
+
+
+def replies_when_it_applies(replica: Replica) -> None:
+    """A follower that applies before it saves does not hold back its replies."""
+    take = replica.ready
+
+    def patched() -> Ready:
+        ready = take()
+        if ready.save is None:
+            ready.messages += replica.core.out
+        return ready
+
+    replica.ready = patched
 
 
 def takes_all_it_holds_for_committed(replica: Replica) -> None:
