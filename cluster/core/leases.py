@@ -3,7 +3,7 @@
 1. A lease comes with a ReadReply (read_index.py). It runs from before the request was sent, on the holder's clock. It
    starts once the reply's index is applied, and ends early if the holder's leader or configuration changes.
 2. While the grant lasts, the leader commits only entries that the holder has acknowledged. The holder's log thus has
-   every entry that any node has applied.
+   every entry that any node has applied, and so has its disk.
 3. The leader, and the members that confirmed it for the lease, promise to complete no election until the lease has ended.
 
 Grants and promises run from the tick after they were made, and last an eighth longer than the lease. This tolerates

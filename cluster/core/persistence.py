@@ -35,6 +35,8 @@ class Persistence:
         self.core = core
         self._committed = 0
         """What the disk knows to be committed."""
+        self.highest_saved = 0
+        """No acknowledgement of a normal node exceeds it. Unlike `Core.stable`, it does not go back in a repair."""
         self._saved_ms = 0
         self._is_saving_term = False
         self._outcomes: OutcomeMark | None = None
@@ -68,7 +70,7 @@ class Persistence:
         kept = max(saved.committed, 1, c.log.base_index) - c.log.base_index if saved.has_lost_saves else None
         for entry in saved.entries[:kept]:
             c.append(entry)
-        c.stable = c.log.last_index
+        c.stable = self.highest_saved = c.log.last_index
         c.unsaved_from = None
         self._committed, self._outcomes = saved.committed, saved.outcomes
         return True
@@ -136,7 +138,9 @@ class Persistence:
         """Record a synced save, ignoring entries that were replaced in the meantime."""
         c = self.core
         self._is_saving_term = False
-        for index in range(save.first_index + len(save.entries) - 1, c.stable, -1):
+        last = save.first_index + len(save.entries) - 1
+        self.highest_saved = max(self.highest_saved, last)
+        for index in range(last, c.stable, -1):
             if index < save.first_index or c.log.term_at(index) == save.entries[index - save.first_index].term:
                 c.stable = max(c.stable, min(index, c.log.last_index))
                 return

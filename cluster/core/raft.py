@@ -341,7 +341,11 @@ class Core:
 
     def read_index(self) -> int:
         """An index that covers all that any node has applied, if this node holds a lease or is a confirmed leader."""
-        return max(self.commit, self.leading.exposed) if self.role == LEADER else self.log.last_index
+        if self.role == LEADER:
+            return max(self.commit, self.leading.exposed)
+        if self.config.durable and self.holds_what_it_promised:  # no entry commits before this node has saved it
+            return min(self.log.last_index, max(self.commit, self.persistence.highest_saved))
+        return self.log.last_index
 
     def own_list(self) -> set[int]:
         """Ids of the list that this node was started with, itself included."""

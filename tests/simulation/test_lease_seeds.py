@@ -29,6 +29,29 @@ def test_leases_hold_for_many_seeds(disks):
     assert counts_of(range(20, 1000), kind=Leases, disks=disks)["at once"] > 10_000
 
 
+class ReadsDuringSaves(Leases):
+    """A holder's readers also run between the arrival of entries and their save."""
+
+    def turn(self, node):
+        core = node.replica.core
+        if node.up and core.leader != node.id and self.clock(node) < core.lease.until_ms:
+            self._check_holder(node)
+            self.counts["unsaved"] += core.read_index() < core.log.last_index
+        super().turn(node)
+
+
+def test_a_holder_does_not_wait_for_unsaved_entries():
+    assert counts_of(range(6), kind=ReadsDuringSaves, disks=True)["unsaved"] > 20
+
+
+def test_a_holder_that_skips_saved_entries_during_a_save_is_found():
+    def breaker(replica):
+        core, read_index = replica.core, replica.core.read_index
+        core.read_index = lambda: core.commit if core.unsaved_from and core.leader != core.id else read_index()
+
+    assert first_failure(range(200), breaker, kind=ReadsDuringSaves, disks=True, says="lacks entry") is not None
+
+
 def commits_without_the_holders(replica):
     replica.core.grants.limit = lambda index: index
 
