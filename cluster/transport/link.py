@@ -45,7 +45,7 @@ LINGER_S: Final = 0.3
 """For how long a polled connection that is closed waits for the other end to close too, in s: TCP repeats what was lost after 0.2."""
 
 NEAR_S: Final = 0.001
-NEAR_FOR_S: Final = 10.0
+NEAR_FOR_S: Final = 60.0
 """A peer that answers a ping within `NEAR_S` counts as near for so long. A busy peer answers only few that soon."""
 
 _MIN_RTT: Final = struct.Struct("=148xI")
