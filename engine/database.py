@@ -103,8 +103,11 @@ class Database(EngineState):
             InternalError: it changed replicated tables and the database is in a cluster.
         """
         by_table, rows, has_files = transaction.by_table, 0, self.redo is not None or self.disk.is_open
+        needs_keys = False
         for store in by_table:
             rows += len(by_table[store].writes)
+            if store.costly_indexes:
+                needs_keys = not has_keys
         if has_files or rows >= BULK:
             spill_for_commit(transaction)
         if transaction.has_spilled:
@@ -120,11 +123,10 @@ class Database(EngineState):
             commit_with_ddl(self, transaction, transaction.catalog)
             self._prune_if_wanted()
             return
-        for store in by_table:
-            if store.costly_indexes and not has_keys:
-                with CostlyKeys(commits.changes_of(transaction)):
-                    self.commit_locally(transaction, True)
-                return
+        if needs_keys:
+            with CostlyKeys(commits.changes_of(transaction)):
+                self.commit_locally(transaction, True)
+            return
         changes: Changes = []
         try:
             with self.commit_lock:

@@ -176,7 +176,7 @@ class Transaction(Reads):
     reinsertions: Reinsertions | None = None
     trigger_depth = 0
     changing: tuple[str, ...] = ()
-    defers_key_change = has_spilled = is_bulk = False
+    defers_key_change = is_bulk = False
 
     def __init__(
         self,
@@ -192,7 +192,7 @@ class Transaction(Reads):
         self.given_values = given_values
         self.is_plain = is_plain
         self.is_open = self.has_one_snapshot = True
-        self.takes_locks = False
+        self.takes_locks = self.has_spilled = False
         self.bytes_bound = 0
         self.deferral = AS_DEFINED
         self.log: list[Any] | None = None
@@ -220,17 +220,20 @@ class Transaction(Reads):
             self._check_writable(store)
         if not rows:
             return
+        if len(rows) >= BULK:
+            untrack_rows(rows.values())
         if store in self.by_table:
             overlay = self.by_table[store]
             if self.reinsertions is not None:
                 self.reinsertions.note(overlay, rows, self.journal)
+            if self.journal is not None:
+                self.journal.append((Overlay.restore, overlay, rows, overlay.previous(rows)))
+            overlay.put_many(rows)
         else:
-            overlay = self.by_table[store] = Overlay(store)
-        if len(rows) >= BULK:
-            untrack_rows(rows.values())
-        if self.journal is not None:
-            self.journal.append((Overlay.restore, overlay, rows, overlay.previous(rows)))
-        overlay.put_many(rows)
+            overlay = Overlay(store, rows)
+            if self.journal is not None:
+                self.journal.append((Overlay.restore, overlay, rows, {}))
+            self.by_table[store] = overlay
         if store.size_of is not None:
             size = store.size_of_rows([*filter(None, rows.values())])
             if store.is_on_disk:

@@ -92,7 +92,9 @@ class Pipeline:
         try:
             running.started = outer or perf_counter()
             planned = planned or self._plans.planned.get(sql)
-            if self._consistency.catches_up and sql not in self._controls:
+            if planned is None and sql in self._controls and not parameters:
+                return self._controls[sql](sql)
+            if self._consistency.catches_up:
                 self._consistency.before_planning(sql)
             if planned is None or planned.dictionary is not self._plans.catalog.dictionary:
                 if not replans:
@@ -138,8 +140,6 @@ class Pipeline:
 
     def _plan_or_run_utility(self, sql: str, parameters: Parameters) -> PlannedStatement | Answer:
         """Return the plan of a text, or run a statement that has no plan."""
-        if sql in self._controls and not parameters:
-            return self._controls[sql](sql)
         if type(sql) is str and (savepoint := match_savepoint(sql)) and not parameters:
             return self._utilities.run_savepoint(savepoint)
         if (planned := self._plans.of_known_shape(sql)) is not None and not self._running.thread:

@@ -113,9 +113,9 @@ class Overlay:
     _log: list[Key]
     skips: dict[object, Any]
 
-    def __init__(self, store: "StoredTable") -> None:
+    def __init__(self, store: "StoredTable", writes: dict[Key, Row | None] | None = None) -> None:
         self.store = store
-        self.writes: dict[Key, Row | None] | LargeWrites = {}
+        self.writes: dict[Key, Row | None] | LargeWrites = writes or {}
         self.rewritten = self.size = self.measured = 0
         self.indexed: dict[Index, OwnIndex] | None = None
 

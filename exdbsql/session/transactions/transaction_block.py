@@ -161,7 +161,7 @@ class TransactionBlock:
                 hint="commit or roll back first",
             )
         self.default_autocommit = value
-        self.take()  # It makes earlier settings permanent, and discards a pending SET TRANSACTION.
+        self.finish(keeps_locks=True)  # It makes earlier settings permanent, and discards a pending SET TRANSACTION.
 
     def start(self) -> Transaction:
         """An engine's transaction with the block's modes."""
@@ -230,8 +230,8 @@ class TransactionBlock:
         self.is_explicit, self.autocommitting, self.started = True, False, perf_counter()
         return True
 
-    def take(self, undo: bool = False) -> Transaction | None:
-        """End the block, and return its transaction for the caller to end. `undo` restores the settings."""
+    def finish(self, undo: bool = False, keeps_locks: bool = False) -> None:
+        """End the block, and roll back its transaction unless it has committed. `undo` restores the settings."""
         self.is_explicit = self.failed = False
         self.started = 0.0
         self.autocommitting = self.default_autocommit
@@ -257,7 +257,10 @@ class TransactionBlock:
                 transaction.rollback()
                 self.definitions_changed()
                 raise
-        return transaction
+        if transaction is not None and (transaction.is_open or not transaction.is_plain or self.early is not None):
+            self._undo(transaction)
+        if self.locks.active and not keeps_locks:
+            self.locks.end()
 
     @property
     def held_cursors(self) -> dict[str, OpenCursor]:
@@ -293,14 +296,6 @@ class TransactionBlock:
         if transaction is not None:
             self._undo(transaction)
         if self.locks.active:
-            self.locks.end()
-
-    def finish(self, *, undo: bool = False, keeps_locks: bool = False) -> None:
-        """End the block, and roll back its transaction unless it has committed. `undo` restores the settings."""
-        transaction = self.take(undo)
-        if transaction is not None and (transaction.is_open or not transaction.is_plain or self.early is not None):
-            self._undo(transaction)
-        if self.locks.active and not keeps_locks:
             self.locks.end()
 
     def _undo(self, transaction: Transaction) -> None:
