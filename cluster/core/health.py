@@ -73,12 +73,13 @@ class Health:
             return judged
         if self.stalled_at_ms is not None and self.core.clock_ms < self.stalled_at_ms + PROBATION_MS:
             return STALLED
-        return max(judged, self.storage, key=STATES.index)
+        return judged if self.storage == HEALTHY else max(judged, self.storage, key=STATES.index)
 
     def is_stalled(self, now_ms: int) -> bool:
         """Whether this node has made no progress for too long. A disk that is always slow gets more time."""
         limit_ms = self.core.config.stall_ms
-        return limit_ms > 0 and 0 <= self.progressed_ms < now_ms - limit_ms - self.saves.allowance_ms
+        overdue_ms = now_ms - self.progressed_ms - limit_ms
+        return overdue_ms > 0 and limit_ms > 0 and self.progressed_ms >= 0 and overdue_ms > self.saves.allowance_ms
 
     @property
     def pause_ms(self) -> int:

@@ -669,7 +669,7 @@ class ClusterNode:
 
     def health(self) -> str:
         """This node's state of health (R19). It is up to date even while the node is stalled."""
-        runtime = self._runtime
+        runtime = self._listener.runtime
         if runtime.ready_loop.ended or runtime.ready_loop.transport is None:
             return self._machine.storage_state()
         health = runtime.replica.core.health

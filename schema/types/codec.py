@@ -200,6 +200,8 @@ def _extend(value: object) -> Any:
         return _new_tuple(_ExtType, (DECIMAL, str(value).encode()))
     if type(value) is datetime and value.tzinfo is UTC:
         return _new_tuple(_ExtType, (TIMESTAMPTZ, _int64.pack((value - _EPOCH_UTC) // _MICROSECOND)))
+    if type(value) is datetime and value.tzinfo is None:
+        return _new_tuple(_ExtType, (TIMESTAMP, _int64.pack((value - _EPOCH) // _MICROSECOND)))
     if type(value) is uuid.UUID:
         return _new_tuple(_ExtType, (UUID, value.int.to_bytes(16)))
     if type(value) is Jsonb:

@@ -47,6 +47,11 @@ _COPIED_PER_WRITTEN: Final = 10
 
 def spill_for_commit(transaction: "Transaction") -> None:
     """Spill the writes that fit in memory, but would keep the commit lock for long."""
+    bound = 0  # It is at least the `total` below, and cheaper to compute.
+    for store, overlay in transaction.by_table.items():
+        bound += len(overlay.writes) * (store.row_cost + len(store.definition.columns)) + overlay.size
+    if bound <= MOST_UNSTAGED:
+        return
     total, database, catalog = 0, transaction._database, transaction.catalog
     for store, overlay in transaction.by_table.items():
         if not overlay.is_spilled:

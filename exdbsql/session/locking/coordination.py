@@ -263,12 +263,16 @@ class SessionCoordination(SessionLocks):
 
     def require_quorum(self) -> None:
         """Like `Database.require_quorum`. A lock holder first waits up to `RECONNECT_S` for the quorum."""
-        for _ in range(0 if self.epoch is None else _QUORUM_POLLS):
+        polls = 0 if self.epoch is None else _QUORUM_POLLS
+        while (replication := self.database.replication) is not None:
             try:
-                return self.database.require_quorum()
+                replication.require_quorum()
+                return
             except NoQuorumError:
+                if not polls:
+                    raise
+                polls -= 1
                 self.pause()
-        return self.database.require_quorum()
 
     def _need_leader(self) -> None:
         self.database.require_quorum()
