@@ -56,6 +56,7 @@ def test_a_long_chain_of_deferred_tables():
         assert ours.observe(f"WITH c0 AS (SELECT f(0) AS v){tables} TABLE c600") == {"rows": ["600"], "calls": 1}
 
 
+@pytest.mark.sampled
 def test_deeply_nested_limits():
     query = "SELECT * FROM (" * 110 + "SELECT f(1)" + ") AS q LIMIT 1" * 109 + ") AS q LIMIT "
     with observers.of_exdbsql() as ours:

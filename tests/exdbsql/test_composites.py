@@ -50,6 +50,7 @@ def test_tuples_are_parameters_and_records_are_results(con):
     assert con.execute("SELECT what FROM sale WHERE id = 5").fetchone() == (ITEM,)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("value", "state"),
     [(("ok",), "42846"), (5, "42804"), ({"mode": 1}, "42804"), (("no", None, None), "22P02"),
@@ -87,6 +88,7 @@ def test_values_keep_their_types_on_disk(tmp_path, has_checkpoint):
             con.execute("INSERT INTO sale VALUES (2, ?)", [ITEM])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ["REPLICATED", "LOCAL", "DISTRIBUTED"])
 def test_every_node_converts_its_rows(nodes, kind):
     first, second = (node.connect() for node in nodes[:2])

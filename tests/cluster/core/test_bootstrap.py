@@ -23,6 +23,7 @@ def crash_all(cluster: Cluster, nodes: Iterable[int]) -> None:
         cluster.crash(node_id)
 
 
+@pytest.mark.sampled
 def test_who_was_being_taken_off_is_waited_for() -> None:
     """It may be the only one that holds anything."""
     cluster = cluster_of(1, 1, 1, 1)

@@ -118,6 +118,7 @@ class Nonsense:
         return b"data"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(15))
 def test_nonsense_ends_nobody(seed: int) -> None:
     rng = Random(seed)

@@ -61,6 +61,7 @@ def _join(threads: list[threading.Thread]) -> None:
         assert not thread.is_alive(), "a commit has no outcome"
 
 
+@pytest.mark.sampled
 def test_many_threads_on_all_nodes(tmp_path: Path, cluster) -> None:
     with cluster(tmp_path) as made:
         outcomes: dict[str, object] = {}
@@ -129,6 +130,7 @@ def test_a_line_that_breaks_under_a_commit_is_mended(tmp_path: Path, cluster) ->
             assert isinstance(outcome, CommitOutcomeUnknownError | ClusterError) or key in made.nodes[0].machine.values
 
 
+@pytest.mark.sampled
 def test_what_is_no_commit_is_settled_beside_commits(tmp_path: Path, cluster) -> None:
     with cluster(tmp_path) as made:
         end = threading.Event()
@@ -175,6 +177,7 @@ def test_a_node_whose_replica_fails_stops_and_settles_everything(tmp_path: Path,
         made.ready(0, 2)
 
 
+@pytest.mark.sampled
 def test_large_commits_touch_asyncio_in_the_listener_only(
     tmp_path: Path, cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -73,6 +73,7 @@ def answer(con, sql):
         return error.sqlstate
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("sql", POSTGRESQL_ANSWERS)
 def test_answer(con, sql):
     assert answer(con, sql) == POSTGRESQL_ANSWERS[sql]

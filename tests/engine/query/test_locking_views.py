@@ -85,6 +85,7 @@ def failure(con, sql):
     return caught.value.sqlstate, str(caught.value)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("sql", "rows", "locks"),
     [

@@ -211,6 +211,7 @@ BODIES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("kind", "read"), [*(("block", one) for one in READS), *zip(("procedure", "trigger"), READS, strict=False)]
 )

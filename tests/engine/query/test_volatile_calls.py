@@ -91,6 +91,7 @@ def test_a_condition(con, expression, values, calls):
     assert rows_and_calls(con, f"SELECT k FROM t WHERE {expression}") == (rows, calls)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("statement", "rows", "calls"), STATEMENTS)
 def test_a_statement(con, statement, rows, calls):
     assert rows_and_calls(con, statement) == (rows, calls)

@@ -267,6 +267,7 @@ def test_only_a_relay_brings_the_changes_of_other_nodes(chain):
     assert ids(net, 10) == ["a", "b"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("rows", "words"),
     [
@@ -423,6 +424,7 @@ def test_a_voter_does_not_decode_an_oversized_frame(chain):
         chain().hosts[0].coordinator.received(1, frames.shipment_frame("1-1", piece)[0])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("fetches_first", [False, True])
 @pytest.mark.parametrize("is_discarded", [False, True])
 def test_the_tombstone_of_another_site_spares_an_unsent_row(chain, fetches_first, is_discarded):
@@ -638,6 +640,7 @@ def test_a_refused_delete_holds_back_no_change_of_another_site(chain):
     assert not ids(net, 0, "line")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("on_site", "on_voter", "state"),
     [

@@ -250,6 +250,7 @@ def test_durable_nodes_with_large_commits_migrations_and_overflow(tmp_path, monk
         assert rows == [(1, Decimal("20005.0")), (2, Decimal("40005.0"))]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("sites", [(), (1,)])
 @pytest.mark.parametrize("targets", [(0,), (10,), (0, 10)])
 @pytest.mark.parametrize("lags", [False, True])

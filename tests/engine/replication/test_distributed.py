@@ -258,6 +258,7 @@ def test_finding_what_is_unknown_looks_at_nothing_else() -> None:
     assert Counted.looks == 0
 
 
+@pytest.mark.sampled
 @given(st.lists(st.lists(st.tuples(st.integers(0, 9), st.integers(0, 2)), max_size=12), max_size=12))
 def test_many_dots_are_recorded_like_one_after_another(commits: list[list[tuple[int, int]]]) -> None:
     """Whatever commits and exchanges bring, in whatever order: the vector, the rows' dots, and what is found by them."""
@@ -294,6 +295,7 @@ def test_lives_without_a_standing_dot_leave_no_log() -> None:
     assert len(dots.vector) == 1000
 
 
+@pytest.mark.sampled
 @settings(max_examples=40, deadline=None)
 @given(st.integers(0, 10_000))
 def test_any_order_of_exchanges_converges(seed: int) -> None:

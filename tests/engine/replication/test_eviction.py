@@ -360,6 +360,7 @@ def test_a_cascade_follows_a_chain_and_leaves_a_cycle(start):
     assert ids(site) == [10, 11]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "where", ["id BETWEEN 3 AND 5", "up >= 2 * 28 - 1 AND 57 >= up", "id < 6::bigint AND id / 3 = 1"]
 )

@@ -164,6 +164,7 @@ def test_an_old_snapshot_cannot_use_what_invisible_rows_have_freed(pair, sql):
     writer.close()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("index", [None, "parent", "parent, id"])
 @pytest.mark.parametrize(
     ("sql", "sqlstate"),

@@ -217,6 +217,7 @@ def test_the_memory_is_gone_through_in_small_steps(cluster: Cluster, monkeypatch
             assert len(memory.entries) <= before + 4 * len(rows)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(4))
 def test_what_is_not_remembered_twice_changes_no_verdict(
     make_database: Make, monkeypatch: pytest.MonkeyPatch, seed: int
@@ -429,6 +430,7 @@ def test_the_memory_limit_is_checked_before_the_proposal_and_never_by_the_verdic
 # The same log, different lives
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(12))
 def test_nodes_fed_one_log_end_equal(make_database: Make, seed: int) -> None:
     rng = random.Random(seed)

@@ -80,6 +80,7 @@ def test_long_transactions_and_delayed_inserts_commit_beside_a_load(node):
     assert node.apply(delayed) is None
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("first", "second"),
     [

@@ -99,6 +99,7 @@ def test_commits_between_the_lines_of_a_scan(make_database, write, seed):
     assert store.changed_at > reader.snapshot
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("number", [5, 30])
 def test_scans_between_the_lines_of_a_commit(make_database, write, number):
     database, rng = make_database(DDL), Random(number)

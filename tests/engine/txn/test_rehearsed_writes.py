@@ -193,6 +193,7 @@ def test_a_parent_that_exists_only_during_the_check_is_missed(sessions, commit, 
         commit(LOAD, delete)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("ingests", [True, False])
 def test_old_and_new_readers(sessions, commit, monkeypatch, ingests):
     query = "SELECT count(*), sum(n), (SELECT count(*) FROM p WHERE name > 'n') FROM p"

@@ -102,6 +102,7 @@ CASES: list[tuple[Reader, set[str]]] = [
 ]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("change", CHANGES)
 @pytest.mark.parametrize(("read", "dependent"), CASES, ids=[case[0].__name__ for case in CASES])
 def test_a_commit_fails_exactly_where_what_was_read_has_changed(

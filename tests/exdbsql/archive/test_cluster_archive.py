@@ -32,6 +32,7 @@ def everywhere(archive, cluster, cons, *statements):
         archive.wait(*cons)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_disk", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_nodes_that_are_restored_separately_form_a_cluster(archive, tmp_path, is_disk):
     with nodes(tmp_path / "old", THREE, is_disk=is_disk) as old:
@@ -213,6 +214,7 @@ def test_one_node_that_returns_to_an_old_disk_is_no_copy_of_the_cluster(archive,
     assert archive.restored(ALL, node=1) == [([0, 1, 2], [2])]
 
 
+@pytest.mark.sampled
 def test_a_transaction_with_replicated_and_own_rows_stays_whole(archive, tmp_path, monkeypatch):
     """A node-local commit overtakes it on its origin, where it therefore has a later time."""
     with nodes(tmp_path / "old") as old:
@@ -226,6 +228,7 @@ def test_a_transaction_with_replicated_and_own_rows_stays_whole(archive, tmp_pat
     assert archive.restored(ALL, to=written[1]) == archive.restored(ALL, before=deleted[0]) == [([2], [1, 2])]
 
 
+@pytest.mark.sampled
 def test_a_sequence_continues_after_the_values_of_all_nodes(archive, tmp_path):
     schema = "CREATE TABLE t (id serial PRIMARY KEY); CREATE LOCAL TABLE l (id serial PRIMARY KEY)"
     with nodes(tmp_path / "old", schema=schema) as old:
@@ -236,6 +239,7 @@ def test_a_sequence_continues_after_the_values_of_all_nodes(archive, tmp_path):
     assert [archive.restored(query, node=node) for node in range(2)] == [[True, True]] * 2
 
 
+@pytest.mark.sampled
 def test_a_restarted_node_does_not_claim_the_time_that_it_has_missed(archive, tmp_path):
     with nodes(tmp_path / "old", (1, 0), is_disk=True) as old:
         archive.write(archiving(archive, old, 1), "CREATE SEQUENCE s", "INSERT INTO t VALUES (nextval('s'))")

@@ -73,6 +73,7 @@ def test_a_series_continues_over_restarts_and_openings_without_the_setting(archi
     assert archive.restored("SELECT count(*), nextval('t_id_seq') FROM t") == [(2, last + 1)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("words", "message"),
     [
@@ -95,6 +96,7 @@ def test_no_other_moment_is_restored(archive, words, message):
     assert message in result.stderr
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("harm", ["missing", "empty", "cut", "head", "swapped"])
 def test_an_error_names_the_object_and_the_last_moment(archive, harm):
     with archive.connect() as con:

@@ -83,6 +83,7 @@ def test_everything_survives(con, database, tmp_path, query):
             new.execute("DELETE FROM sale")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ["", "DISTRIBUTED"])
 @pytest.mark.parametrize(
     "change",

@@ -44,6 +44,7 @@ def folder(tmp_path):
     return tmp_path / "db"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("storage", "pattern"), [("disk", "*.sst"), ("memory", "*.checkpoint")])
 def test_lost_parents(folder, storage, pattern):
     run(
@@ -67,6 +68,7 @@ def test_lost_parents(folder, storage, pattern):
             query("ALTER TABLE c VALIDATE CONSTRAINT to_p")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("pattern", "text"), [("MANIFEST*", None), ("CURRENT", None), ("*.checkpoint", b"CURRENT")])
 def test_table_files_without_their_list(folder, pattern, text):
     table = "CREATE TABLE t WITH (storage = disk) AS SELECT generate_series(1, 3) n"
@@ -128,6 +130,7 @@ def test_constraints_that_a_lost_commit_made_possible(folder, is_partitioned):
         assert 'column "v" now allows NULL' in losses and '"t_v_check" is now NOT VALID' in losses
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("storage", ["memory", "disk"])
 @pytest.mark.parametrize("key", ["a", "b, a"])
 def test_a_primary_key_that_a_lost_commit_made_possible(folder, key, storage):

@@ -17,6 +17,7 @@ def ours(ours):
     return ours
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("first", [1000, 2**31, 2**32 - 1, 2**40 + 5])
 def test_no_database_approaches_wraparound(ours, monkeypatch, first):
     monkeypatch.setattr(transaction_ids, "FIRST_ID", first)

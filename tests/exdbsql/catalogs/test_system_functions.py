@@ -95,6 +95,7 @@ def test_results_are_those_of_postgresql(ours, theirs):
     assert not different, "\n".join(different)
 
 
+@pytest.mark.sampled
 def test_each_statistics_function_reads_its_view(ours):
     for (prefix, view, key), words in declarations.STATISTICS.items():
         pairs = ((word.partition("=")[0], word.rpartition("=")[2]) for word in words.split())

@@ -204,6 +204,7 @@ def test_ctrl_c_beside_an_answer_that_has_just_come() -> None:
     assert number > 10
 
 
+@pytest.mark.sampled
 def test_a_node_that_does_not_read_is_given_up_while_something_is_sent() -> None:
     reading = threading.Event()
 

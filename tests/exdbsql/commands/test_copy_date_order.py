@@ -35,6 +35,7 @@ def test_one_notice_and_the_result_of_postgresql(con, load, kind, options):
     assert con.execute("SELECT day::date FROM days").fetchall()[-2:] == [(date(2024, 4, 3),), (date(2024, 5, 6),)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("order", "lines", "advice"),
     [

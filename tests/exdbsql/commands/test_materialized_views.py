@@ -95,6 +95,7 @@ def test_the_query_survives_moves_and_new_columns(con):
     assert run(con, "DELETE FROM s.t WHERE a = 1; REFRESH MATERIALIZED VIEW s.o; SELECT * FROM s.o") == [(2, "x")]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("isolation", ["READ COMMITTED", "REPEATABLE READ"])
 @pytest.mark.parametrize("ending", ["", "WITH NO DATA"])
 @pytest.mark.parametrize("limit", [1, 5])

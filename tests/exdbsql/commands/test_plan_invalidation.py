@@ -52,6 +52,7 @@ def repeat(con, sql, parameters=()):
     return cursor.fetchall() if cursor.description else None
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("role", ["exdb", "ann"])
 @pytest.mark.parametrize(
     "ddl",

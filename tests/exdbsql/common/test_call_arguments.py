@@ -64,6 +64,7 @@ WRONG: dict[str, tuple[Call, str]] = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("what", WRONG)
 def test_a_wrong_argument_is_named(made: Nodes, con: exdb.Connection, what: str) -> None:
     call, message = WRONG[what]

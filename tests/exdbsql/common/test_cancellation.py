@@ -109,6 +109,7 @@ def test_yielding_keeps_the_items_and_does_not_read_ahead(count):
     assert [(number, len(read)) for number in yielding(source)] == [(number, number + 1) for number in range(count)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("reverse", [False, True])
 @pytest.mark.parametrize("days", [lambda n: n * 37 % 101, lambda n: n // 2, lambda n: -(n // 2), lambda n: -(n // 7)])
 def test_a_sort_in_runs_is_stable(reverse, days):

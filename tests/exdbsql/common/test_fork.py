@@ -74,6 +74,7 @@ def test_a_child_makes_its_own(database: Database) -> None:
     database.connect().close()
 
 
+@pytest.mark.sampled
 def test_forking_beside_commits(database: Database) -> None:
     """Whatever lock another thread holds at that moment, no child waits for it."""
     done = threading.Event()

@@ -24,6 +24,7 @@ def schedules(folder):
     return {kind: values[kind][0]["nodes"] for kind in ("scatter", "gather", "evict") if kind in values}
 
 
+@pytest.mark.sampled
 def test_a_folder_is_complete_and_names_no_other_site(tmp_path):
     run("init", tmp_path / "all", "--hosts", "a,b,c", "--sites", "north, South")
     hub, site = ((tmp_path / "all" / host).rename(tmp_path / host) for host in ("b", "south"))

@@ -274,6 +274,7 @@ def test_commits_go_on_where_no_checkpoint_can_be_written(
 # ---- checkpoints beside everything else ----
 
 
+@pytest.mark.sampled
 def test_threads_commit_while_checkpoints_are_written(database: Database, con: Connection, folder: Path) -> None:
     """With definitions that change under them, and readers that keep old snapshots."""
     con.executemany("INSERT INTO loose VALUES (?)", [(n,) for n in range(5000)])

@@ -23,6 +23,7 @@ def test_a_program_with_a_statement_timeout_ends_though_its_connection_is_open()
         subprocess.run([sys.executable, "-c", PROGRAM], check=True, timeout=DEADLINE_S)
 
 
+@pytest.mark.sampled
 def test_a_frozen_connection_prints_nothing_at_exit() -> None:
     program = "import gc, exdbsql\ncon = exdbsql.connect()\ncon.execute('SELECT 1')\ngc.freeze()"
     assert subprocess.check_output([sys.executable, "-c", program], stderr=subprocess.STDOUT) == b""

@@ -152,6 +152,7 @@ def test_without_quorum_each_waiting_commit_is_told(tmp_path: Path) -> None:
         asyncio.run(main())
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("in_thread", [False, True])
 def test_a_commit_that_is_cancelled_ends_by_itself(tmp_path: Path, monkeypatch, in_thread) -> None:
     """The outcome is unknown, but the transaction ends and the connection stays usable."""

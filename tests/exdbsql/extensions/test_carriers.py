@@ -147,6 +147,7 @@ def test_replication_and_exchanges(tmp_path):
         assert texts(first) == texts(second) != expected
 
 
+@pytest.mark.sampled
 def test_python_values(con):
     create_extensions(con)
     noon = time(12, tzinfo=timezone(timedelta(hours=-3)))

@@ -38,6 +38,7 @@ def inputs(definition, seed, count):
         yield damaged(draw, texts, PIECES), damaged(draw, binaries, BYTES)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("count", [100, pytest.param(50_000, marks=pytest.mark.soak)])
 @pytest.mark.parametrize("definition", definitions(), ids=lambda one: one.short_name)
 def test_input_is_refused_or_round_trips(definition, count):

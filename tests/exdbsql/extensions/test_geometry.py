@@ -53,6 +53,7 @@ def test_the_operators_leave_untyped_operands_to_those_of_a_user(con):
     assert con.execute("SELECT '1' ## '2', point '3,3' ## box '0,0,1,1'").fetchall() == [(7, "(1,1)")]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("kind", "text"), [("(a int, b int, c int, d int)", "(1,2,3,4)"), ("ENUM ('small')", "small")])
 def test_arrow_tells_a_box_from_a_type_of_that_name(con, kind, text):
     pytest.importorskip("pyarrow")

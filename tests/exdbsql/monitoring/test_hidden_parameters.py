@@ -47,6 +47,7 @@ def shown(database, client, caplog):
     return collect
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("statement", "reading"),
     [

@@ -43,6 +43,7 @@ def test_a_session_that_waits_in_lock_table_is_active(admin, client):
     waiter.execute("COMMIT")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("earlier_runs", [0, 1, 7])  # psycopg prepares a statement after five.
 def test_a_statement_that_waits_for_a_table_is_the_session_s_query(admin, client, earlier_runs):
     (holder, _), (waiter, pid) = client(), client()

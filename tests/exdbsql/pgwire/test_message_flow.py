@@ -392,6 +392,7 @@ def test_decoding_does_not_depend_on_packet_boundaries(seed):
         assert decoded([data]) == decoded(data[at : at + size] for at in range(0, len(data), size))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("described", [b"", message("D", b"P\0")], ids=["plain", "described"])
 @pytest.mark.parametrize(
     ("sql", "expected"),

@@ -106,6 +106,7 @@ def test_an_exported_snapshot_ends_where_its_slot_begins(sql, wal):
         sql.execute(begin)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("state", "command"),
     [

@@ -35,6 +35,7 @@ def test_the_seed_belongs_to_the_session(pair):
     assert [(value(one, sql), value(other, sql)) for sql in DRAWS] == list(zip(alone, alone, strict=True))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "script",
     [

@@ -34,6 +34,7 @@ def state(connection, sql):
     return None
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("exporting", "importing"), [("BEGIN", REPEATABLE), (SERIALIZABLE, SERIALIZABLE)])
 def test_the_importer_sees_the_exported_rows_after_the_exporter_has_ended(sessions, exporting, importing):
     exporter, importer, writer = sessions

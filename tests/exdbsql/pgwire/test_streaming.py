@@ -345,6 +345,7 @@ def test_a_stalled_client_blocks_nobody_and_can_be_terminated(connect, service):
     assert not service.database.engine.snapshots.holders
 
 
+@pytest.mark.sampled
 def test_a_terminated_client_that_reads_the_rest_is_not_cut_off_again(connect, service, monkeypatch):
     monkeypatch.setattr(scheduler, "TERMINATE_S", 600)
     client, other = connect(), connect()

@@ -56,6 +56,7 @@ def test_values_return_unchanged(pg, placeholder):
         assert pg.execute(many, values, binary=binary).fetchall() == [(None,) * len(values)] + [values] * 29
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "value",
     [

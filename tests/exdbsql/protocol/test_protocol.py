@@ -63,6 +63,7 @@ def test_a_stranger_is_refused(message: list[Any]) -> None:
         protocol.check_hello(message)
 
 
+@pytest.mark.sampled
 def test_the_handshake_passes_and_a_refusal_is_raised_at_the_client() -> None:
     assert protocol.check_hello(protocol.hello("test", "db", None))["database"] == "db"
     assert protocol.check_welcome(protocol.welcome({"limit": 7}))["limit"] == 7

@@ -74,6 +74,7 @@ def test_a_new_session_stops_statements_while_all_workers_are_busy(service, data
             del clients[pid]
 
 
+@pytest.mark.sampled
 def test_paused_statements_time_out_and_others_finish(service):
     finite = "SELECT count(*) FROM generate_series(1, 500) a, generate_series(1, 500) b WHERE a + b <= 501"
     with running(service, [JOIN] * 8), connect(service, "native") as other:

@@ -183,6 +183,7 @@ def test_a_wait_ends_with_the_statement_and_blocks_nobody_else(made, mode):
             con.execute("ROLLBACK")
 
 
+@pytest.mark.sampled
 def test_leases_come_and_go_with_the_readers_and_reads_leave_no_entry(tmp_path):
     with served(tmp_path) as made, connect(made, "linearizable") as con:
         leader = made.node(0)._runtime.replica.core

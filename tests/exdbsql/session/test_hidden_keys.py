@@ -52,6 +52,7 @@ def detail_of(con, program, secured):
     return raised.value.detail or ""
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("secured", [(), ("leaf",), ("booking",)], ids=str)
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_only_a_role_without_policies_sees_the_key(name, secured):

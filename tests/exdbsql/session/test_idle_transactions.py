@@ -206,6 +206,7 @@ def test_releases_change_no_result(monkeypatch, database, seed, locks, storage):
     check_same_traces(monkeypatch, seed, lambda _: database.connect(), locks, storage)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", SEEDS)
 def test_releases_change_no_result_in_a_cluster(monkeypatch, nodes, seed):
     check_same_traces(monkeypatch, seed, lambda at: nodes[at].connect(), "optimistic")

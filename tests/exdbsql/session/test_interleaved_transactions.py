@@ -125,10 +125,12 @@ def test_a_serializable_transaction_ends_while_another_is_validated(two: Two) ->
     older.pop().rollback()
 
 
+@pytest.mark.sampled
 def test_a_unique_value_of_the_snapshot_is_not_doubled_when_its_row_goes(two: Two) -> None:
     two.hold("BEGIN; INSERT INTO t VALUES (5, 'a', 0); SELECT name FROM t; COMMIT", "DELETE FROM t WHERE id = 1")
 
 
+@pytest.mark.sampled
 def test_a_range_while_two_rows_swap_their_unique_values(two: Two) -> None:
     """For a moment the index has two keys for a value."""
     swap = "UPDATE t SET name = CASE name WHEN 'a' THEN 'b' ELSE 'a' END WHERE id < 3"

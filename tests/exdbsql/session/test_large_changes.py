@@ -286,6 +286,7 @@ def test_a_waiting_writer_does_not_deadlock_with_a_change_of_selected_rows(conne
         assert update.result() == 1
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("earlier", ["", "TABLE t"])
 @pytest.mark.parametrize(
     ("change", "expected"),

@@ -70,6 +70,7 @@ def test_statement_timeout(filled: Database, connect: Connect, query: Query, sql
     check_intact(con, query)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("sql", ENDLESS.values(), ids=ENDLESS)
 def test_interrupt_from_another_thread(filled: Database, connect: Connect, query: Query, sql: str) -> None:
     con = connect()
@@ -211,6 +212,7 @@ def test_long_chains_are_not_deep(con: Connection, query: Query, sql: str, rows:
     assert query(con, sql) == rows
 
 
+@pytest.mark.sampled
 def test_megabyte_long_statements(con: Connection, query: Query) -> None:
     text = "x" * 2_000_000
     assert query(con, f"SELECT length('{text}')") == [(2_000_000,)]

@@ -25,6 +25,7 @@ def pair(database):
         mine.execute("ROLLBACK")
 
 
+@pytest.mark.sampled
 def test_following_unrelated_ddl_does_not_cost_more_in_a_longer_migration(pair):
     mine, other = pair
 

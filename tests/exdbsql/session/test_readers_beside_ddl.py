@@ -52,6 +52,7 @@ def test_the_reader_keeps_its_rows(sessions, change, rows):
     assert reader.execute("SELECT * FROM rest WHERE id = 2").fetchall() == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("sql", ["UPDATE t SET v = 1", "TABLE t FOR UPDATE", "SELECT table_digest('rest')"])
 def test_other_uses_conflict(sessions, sql):
     admin, reader = sessions

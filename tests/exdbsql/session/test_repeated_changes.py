@@ -93,6 +93,7 @@ def test_a_list_of_index_values_is_changed_completely(con, autocommit):
         assert con.execute("UPDATE t SET price = price + 1 WHERE n IN (1, 2, 9)").rowcount == count
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("locks", ["optimistic", "wait"])
 @pytest.mark.parametrize(
     ("before", "after", "states"),
@@ -273,6 +274,7 @@ def test_a_savepoint_undoes_buffered_rows_in_a_cluster(nodes):
         assert con.execute("SELECT id FROM s ORDER BY id").fetchall() == [(3,), (5,)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("depth", [30, 400])
 def test_a_deep_expression_can_be_repeated(con, depth):
     sql = f"UPDATE t SET n = {'abs(1 + ' * depth}id{')' * depth} WHERE id = ? RETURNING n"

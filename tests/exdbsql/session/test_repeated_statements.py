@@ -44,6 +44,7 @@ def con(database):
         yield connection
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("values", [4, 15, 100])
 def test_short_ranges_agree_with_sqlite(con, values):
     random = Random(values)

@@ -55,6 +55,7 @@ def retaining_at_most(size):
         tracemalloc.stop()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "script",
     [

@@ -171,6 +171,7 @@ def test_a_policy_uses_an_index(ann):
     assert "by_tenant" in str(rows(ann, "EXPLAIN SELECT * FROM doc WHERE body LIKE '1%'"))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("relation", ["doc", "guarded"])
 def test_only_leakproof_conditions_see_a_lasting_sample(admin, ann, relation):
     def plan(condition, value):
@@ -186,6 +187,7 @@ def test_only_leakproof_conditions_see_a_lasting_sample(admin, ann, relation):
     assert plan("body = '{}'", "recent") == plan("body = '{}'", "unused")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("condition", "index"),
     [("n = 21", "doc_n_idx"), ("id > 1195", "doc_pkey"), ("n > 9", "by_tenant"), ("n < 0 OR n > 9", "by_tenant")],

@@ -53,6 +53,7 @@ def check_usable(con: Connection) -> None:
     con.rollback()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("sql", SLOW.values(), ids=SLOW)
 def test_statement_timeout(con: Connection, sql: str) -> None:
     con.execute("SET statement_timeout = '20ms'")

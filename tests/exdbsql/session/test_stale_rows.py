@@ -66,6 +66,7 @@ def test_a_routine_in_the_condition_of_a_trigger_loses_no_update(con):
     assert values(con) == [11, 121]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("locks", ["wait", "optimistic"])
 @pytest.mark.parametrize("routine", ["moving", "hiding"])
 @pytest.mark.parametrize("strength", ["UPDATE", "SHARE"])

@@ -102,6 +102,7 @@ def growing(times):
     ]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("work_mem", "state", "sql"),
     [*(("0", "54000", sql) for sql in growing(1100)), *(("50MB", "53200", sql) for sql in growing(200))],

@@ -152,6 +152,7 @@ def overflow(con, engines):
     run(con, "SELECT pg_drop_replication_slot('s')")
 
 
+@pytest.mark.sampled
 def test_a_forgotten_slot_is_invalidated(database, monkeypatch):
     monkeypatch.setattr(writer, "SEGMENT_BYTES", 1)
     run(con := database.connect(), f"{TABLE}; {CREATE}")

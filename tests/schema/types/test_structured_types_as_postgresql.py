@@ -437,6 +437,7 @@ RECORDED = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("type_name", "text"), [(name, text) for name, cases in RECORDED.items() for text in cases])
 def test_literals_read_and_print_as_in_postgresql(type_name: str, text: str) -> None:
     """Both ways into the type give what PostgreSQL gives; an expected E followed by five characters is an error."""

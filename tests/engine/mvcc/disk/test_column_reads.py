@@ -114,6 +114,7 @@ def test_commits_own_writes_and_old_snapshots(connect, seed):
             both(chance.choice((reader, writer)), sql, n=chance.randrange(400))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_commit_between_the_entries_and_the_rows(connect, monkeypatch, change):
     writer, reader, original = filled(connect()), connect(), column_reads.from_entries

@@ -92,6 +92,7 @@ def test_own_writes_old_snapshots_and_moves(folder, storage):
         check_searches(reader)
 
 
+@pytest.mark.sampled
 def test_repeated_searches_in_a_snapshot_before_a_large_change(folder):
     with exdbsql.connect(folder) as writer, exdbsql.connect(folder) as reader:
         run(writer, "CREATE TABLE t (id int, tags int[]) WITH (storage = disk); CREATE INDEX ON t USING gin (tags)")
@@ -169,6 +170,7 @@ con._session._database.storage.write_checkpoint()"""
         check_searches(con)
 
 
+@pytest.mark.sampled
 def test_entries_from_other_outside_data_are_computed_again(tmp_path, monkeypatch):
     with monkeypatch.context() as patch, exdbsql.connect(tmp_path / "db") as con:
         patch.setattr(outside_data, "_digest", lambda names: b"other")

@@ -55,6 +55,7 @@ def matches(search, terms):
     return search.term in terms if isinstance(search, Term) else any(one.startswith(search.prefix) for one in terms)
 
 
+@pytest.mark.sampled
 def test_random_searches(space, rows):
     for seed in range(80):
         search = exactly(random_search(Random(seed), 3))

@@ -45,6 +45,7 @@ def by_a(row: tuple[Any, ...]) -> tuple[Any, ...]:
     return (row[1] is None, row[1] or 0)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(8))
 def test_ranges(seed: int) -> None:
     rng = Random(seed)

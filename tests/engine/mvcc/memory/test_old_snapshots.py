@@ -73,6 +73,7 @@ def test_reads_after_a_bulk_change(sessions, change, is_own):
     assert grown(cost(1000), cost(4000)) == []
 
 
+@pytest.mark.sampled
 def test_a_recent_snapshot_ignores_the_versions_that_an_old_one_keeps(sessions):
     def cost(rows):
         old, reader, writer, _ = sessions

@@ -16,6 +16,7 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 pytestmark = pytest.mark.memory_store
 
 
+@pytest.mark.sampled
 @pytest.mark.rocksdb
 def test_a_space_and_its_copies_read_like_those_on_disk():
     rng, keys = Random(0), [str(number).encode() for number in range(3000)]

@@ -80,6 +80,7 @@ def operands(rng):
     }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "seed", [0, *(pytest.param(n, marks=pytest.mark.slow if n < 3 else pytest.mark.soak) for n in range(1, 60))]
 )

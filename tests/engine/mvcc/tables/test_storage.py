@@ -340,6 +340,7 @@ def test_a_search_finds_all_matches(history, store):
         assert set(keys) >= {key for key, row in rows.items() if 4 in row[3]}
 
 
+@pytest.mark.sampled
 def test_estimates_are_near_the_truth(history, store):
     assert store.count() == len(history.rows[-1])
     assert all(20 <= (store.distinct(store.indexes[name], 1) or 40) <= 80 for name in ("by_a", "by_both"))
@@ -347,6 +348,7 @@ def test_estimates_are_near_the_truth(history, store):
     assert set(store.sample(20)) <= {row for rows in history.rows for row in rows.values()}
 
 
+@pytest.mark.sampled
 def test_index_entries_are_estimated(history, store):
     rows, by_a, by_both = history.rows[-1].values(), store.indexes["by_a"], store.indexes["by_both"]
     for value in (None, 0, 7, 99):
@@ -432,6 +434,7 @@ def test_a_borrower_ignores_later_commits(history, store, snapshot):
         history.commit(history.writes(count))
 
 
+@pytest.mark.sampled
 def test_an_emptied_table_serves_older_snapshots(history):
     for version in (4, 6):
         old, history.store = history.store, beside(history.store, DICTIONARY.table("t"), version)

@@ -91,6 +91,7 @@ def without_rules(con, sql):
         return con.execute(f"({sql})").fetchall()  # The parentheses avoid the cached plan.
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("sql", STOPPING)
 def test_reading_stops_early(sizes, sql):
     assert sizes.flat(sql) == without_rules(sizes.large, sql) != []

@@ -31,6 +31,7 @@ def plan(connection, sql):
     return "\n".join(line for (line,) in connection.execute(f"EXPLAIN (COSTS OFF) {sql}").fetchall())
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("sql", "index", "expected"),
     [
