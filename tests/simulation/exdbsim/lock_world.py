@@ -115,8 +115,8 @@ class Session:
             self.later(partial(self.time_out, request), 40)
 
     def acquire(self, requests):
-        """Sessions with odd numbers act as fibers of the node's loop, and the others as threads."""
-        if self.owner[1] % 2 and self.service.take_if_free(requests):
+        """Sessions with odd numbers may act as fibers of the node's loop, and the others as threads."""
+        if self.world.has_fibers and self.owner[1] % 2 and self.service.take_if_free(requests):
             requests[0].notify(GRANTED)
         else:
             self.service.client.acquire(*requests)
@@ -207,6 +207,8 @@ class Session:
 
 
 class LockWorld(World):
+    has_fibers = True
+
     def __init__(self, seed, trace=False, ranks=(1, 1, 1), **options):
         super().__init__(seed, trace=trace, gentle=True, ranks=ranks, **options)
         self.hosts, self.committing, self.sessions = {}, {}, []

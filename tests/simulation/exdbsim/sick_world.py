@@ -100,6 +100,8 @@ class PatientSession(FenceSession):
 class SickWorld(TimedWorld):
     """Consecutive seeds begin with each fault in each shape. A random second fault follows the recovery."""
 
+    has_fibers = False
+
     def __init__(self, seed, trace=False, shape=None, faults=None):
         self.shape = shape or list(SHAPES)[seed // len(FAULTS) % len(SHAPES)]
         super().__init__(seed, trace, SHAPES[self.shape])
