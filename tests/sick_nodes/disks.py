@@ -7,6 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from exdbsql.engine.log.padding import unpadded_size
+
 from . import disk_gate
 
 UNSHARE = ["unshare", "--mount", *(["--map-root-user"] if os.geteuid() else [])]
@@ -63,6 +65,6 @@ class Disk:
         """Flip a bit in the middle of the largest file that matches, and return its path."""
         path = max(self.files.glob(pattern), key=lambda path: path.stat().st_size)
         with path.open("r+b") as file:
-            middle = file.seek(path.stat().st_size // 2)
+            middle = file.seek(unpadded_size(path) // 2)
             os.pwrite(file.fileno(), bytes([file.read(1)[0] ^ 1]), middle)
         return path

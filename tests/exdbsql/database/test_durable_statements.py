@@ -167,7 +167,7 @@ class Life:
 
     def note(self) -> None:
         path = self.segment(self.folder)
-        self.ends.setdefault(path.name, []).append((path.stat().st_size, state_of(self.database)))
+        self.ends.setdefault(path.name, []).append((self.storage._log._length, state_of(self.database)))
 
     def copied(self) -> Path:
         self.starts += 1
@@ -262,7 +262,7 @@ class Life:
         copy = self.copied()
         path = self.segment(copy)
         ends = self.ends.get(path.name) or [(0, state_of(self.database))]
-        length = random.randint(min(ends[0][0], path.stat().st_size), path.stat().st_size)
+        length = random.randint(min(ends[0][0], self.storage._log._length), self.storage._log._length)
         os.truncate(path, length)
         expected = [state for end, state in ends if end <= length]
         database = opened(copy)
