@@ -5,6 +5,12 @@ If an entry contradicts a committed one, the node halts, keeps its data and repo
 A follower that forms a quorum with its leader knows that a command is committed as soon as it holds it, and reports
 this in its acknowledgement. A commit at such a follower takes one round trip, as it does at the leader. The
 leader forbids this with a GuardedAppend while other nodes hold read leases (R12).
+
+This early commit is safe because commitment depends on which nodes accepted the entry in its term, not on who counts
+them. While either node keeps the entry, the others hold less than half and cannot elect a leader without it. R5 lists
+the conditions. A later leader may lack an entry of an older term, only the leader evaluates a quorum callback, and a
+durable node has not saved the entry yet. A newer configuration on the leader shares a list with the follower's, or the
+entry is already committed (I1, I2). The other conditions only simplify the logic.
 """
 
 from __future__ import annotations

@@ -9,6 +9,21 @@ A lineage is a tuple of numbers, oldest first:
 Among clusters with the same parent (the last number), at most one ever has a leader: founders from one list vote in
 only one cluster, and only one node can found a successor. A node may therefore move over if its marker names the
 parent, or a sibling that never committed anything.
+
+Proof that a lost cluster has one successor:
+
+Let X be the lost cluster. Let S contain the initiator's members, their members and so on, including old lists of joint
+configurations. Two consecutive rounds of Hello establish that all of S were asking at one moment. Let E be the newest
+configuration in S, and P the newest ever committed.
+
+1. E is P or a successor of P. Otherwise a quorum of a list of E would have committed something newer (I2). That quorum
+   is in S, and its files would show it.
+2. X cannot elect a leader again. That needs a quorum of a list shared by P and E, but all those nodes are asking and
+   none can answer. The membership files of X no longer change.
+3. Only one node may initiate: the first with a nonzero rank in E, or in E's old list if E is joint. If P is not joint,
+   each successor has P as its old list. If P is joint, only its new list can follow, and each holder of that is in S.
+4. The initiator records the new ID, with X in the lineage, before it sends anything. After a crash it continues with
+   that ID. Nodes that it has informed can also continue without it.
 """
 
 from collections.abc import Iterable

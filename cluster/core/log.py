@@ -1,4 +1,4 @@
-"""One node's copy of the replicated log: the entries after a compacted prefix.
+"""One node's copy of the replicated log: the entries after a compacted prefix (R5).
 
 Indexes start at 1. Entries up to `base_index` have been applied and discarded. `base_term` is the term of the last
 discarded entry, against which the next entry is checked.

@@ -1,4 +1,4 @@
-"""Quorum arithmetic.
+"""Quorum arithmetic (R9).
 
 A *quorum* is a set of nodes with strictly more than half of the total rank. Diskless recovery (R6) also uses *half*: a
 set with at least half of the total rank, which intersects every quorum. A set is half exactly when its complement is

@@ -10,6 +10,25 @@ A joining node does the same, because it may have been a member before and lost 
 
 A quorum callback always counts the node that calls it, so the asker cannot tell whether other nodes are a quorum
 without it. The leader therefore names such a quorum. Its answers suffice too, because it intersects every other quorum.
+
+Recovery is also safe during a change of members, by the invariants I1 to I8 of R7.
+
+Claim: Let c lead term t with confirmed votes V, counted in configuration E. Let a node ask later and get answers A
+that are a half of every list of D, the newest configuration named in A. Then A intersects V, or an answer has a term of
+at least t.
+
+Let P precede E in c's log. By I1, P was committed before V was confirmed. The cases are:
+
+1. D precedes P. The successor of D was committed by a quorum of a list of D, so a node in A acknowledged it. By I6 that
+   node would have named a configuration newer than D. This is a contradiction.
+2. D is P, E or another successor of P. Then D and E share a list, in which the half A intersects the quorum V.
+3. D is newer than E, and its predecessor is newer than P. If that predecessor is E, the two share a list as in case 2.
+   If E was never committed, another successor of P was committed in a term above t, since c lacks it. D was appended
+   later, so the answer that names D has a term above t.
+4. D is newer than E, and its predecessor is older than P. Then D competes with a committed configuration, up to P, that
+   D's leader lacked. D's term is below the term of that commit, so D is older than E. This is a contradiction.
+
+The claim replaces the lemma of R6. Raft's usual argument for joint configurations then gives I8.
 """
 
 from __future__ import annotations

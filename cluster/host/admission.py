@@ -1,4 +1,4 @@
-"""Decides which peers may connect, and records the refusals in both directions while the node waits.
+"""Decides which peers may connect, and records the refusals in both directions while the node waits (R21).
 
 The checks are in cluster/transport/handshake.py. A peer is admitted if its dictionary is one that the cluster started
 from. The digests of initial dictionaries that this peer knows are then trusted too.

@@ -1,4 +1,4 @@
-"""Runs a sequence server (cluster/locks/sequences.py) on a node's replica."""
+"""Runs a sequence server (cluster/locks/sequences.py) on a node's replica (R13)."""
 
 from collections.abc import Callable
 from functools import partial

@@ -1,4 +1,4 @@
-"""Restores an in-doubt commit with DDL after a restart, so that its node-local rows await the outcome.
+"""Restores an in-doubt commit with DDL after a restart, so that its node-local rows await the outcome (R14).
 
 Only the entry decides that outcome. DDL that conflicts with the current definitions may fit again at its position.
 """

@@ -1,4 +1,4 @@
-"""The pending changes of a prepared exchange.
+"""The pending changes of a prepared exchange (R11).
 
 A durable database logs them in the `to_wire` format, because the outcome may arrive after a restart. The rows of a
 large exchange precede that record in pieces (`staged_pieces`). Many rows for a table on disk are themselves on disk.

@@ -1,4 +1,4 @@
-"""The preconditions of a delta: the facts of the origin's dictionary that must still hold where it is applied.
+"""The preconditions of a delta: the facts of the origin's dictionary that must still hold where it is applied (R14).
 
 1. Each entry that the delta writes is unchanged. That includes the absence of the names that it takes.
 2. Whatever these entries depend on (:mod:`exdbsql.schema.model.dependencies`) is unchanged.

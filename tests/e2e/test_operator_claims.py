@@ -88,6 +88,8 @@ def test_defaults_of_keys(page, heading, model):
 
 def test_defaults_of_settings(con):
     stated = {name: cell.strip("`") for name, cell in table("configuration.md", "Session settings").items()}
+    stated |= re.findall(r"(?m)^\| \[`(\w+)`.* `(.+)` \|$", section("transactions.md", "Defaults of each client"))
+    assert "row_locks" in stated
     assert {name: con.execute(f"SHOW {name}").fetchone()[0] for name in stated} == stated
 
 
@@ -99,7 +101,8 @@ def test_restricted_settings_take_the_listed_values(con):
 
 def test_read_only_settings(con):
     text = section("configuration.md", "Settings for PostgreSQL compatibility")
-    names = spans(text.split("They include")[1].split(".")[0])
+    names = spans(text.split("They include")[1].split("and the others")[0])
+    names += [name for (name,) in con.execute("SELECT name FROM pg_settings WHERE context = 'internal'")]
     assert {sqlstate(con, f"SET {name} = 1") for name in names} == {"55P02"}
 
 

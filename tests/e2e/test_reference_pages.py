@@ -4,10 +4,12 @@ import dataclasses
 import inspect
 import re
 import tomllib
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 import click
 import pytest
+from click.testing import CliRunner
 from pydantic import BaseModel
 
 import exdbsql
@@ -68,7 +70,10 @@ def test_every_configuration_key_and_setting_is_documented():
     assert "max_connections" in keys
     for parameters in (exdbsql.ClusterParams, TcpParameters, SslParameters, ClientOptions):
         keys += [field.name for field in dataclasses.fields(parameters) if field.init]
-    assert not undocumented([*keys, *SETTINGS], "configuration.md")
+    patterns = re.findall(r"`([\w.]*\*[\w*]*)`", prose_of(ROOT / "docs/reference/configuration.md"))
+    changeable = [name for name, setting in SETTINGS.items() if setting.check]
+    named = [name for name in changeable if not any(fnmatchcase(name, pattern) for pattern in patterns)]
+    assert not undocumented([*keys, *named], "configuration.md")
 
 
 def test_the_sample_configuration_is_valid():
@@ -78,8 +83,10 @@ def test_the_sample_configuration_is_valid():
 
 def test_every_command_line_option_and_shell_setting_is_documented():
     options = [p for command in main.commands.values() for p in command.params if isinstance(p, click.Option)]
-    flags = [flag for option in options for flag in option.opts]
-    assert not undocumented([*main.commands, *flags, *SHELL_SETTINGS], "shell.md")
+    assert not undocumented(main.commands, "shell.md")
+    assert [option.name for option in options if option.hidden or not option.help] == []
+    listing = CliRunner().invoke(main, ["shell", "memory", "-t", "-c", r"\pset"]).output
+    assert re.findall(r"(?m)^(\w+)\t.+\t.+", listing) == list(SHELL_SETTINGS)
 
 
 def test_every_run_time_dependency_is_documented():

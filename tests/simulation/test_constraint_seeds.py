@@ -1,4 +1,4 @@
-"""NOT VALID constraints and "ddl1" entries, under crashes and partitions."""
+"""NOT VALID constraints and "ddl1" entries, under crashes and partitions (R1)."""
 
 from collections import Counter
 

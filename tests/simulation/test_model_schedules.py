@@ -5,6 +5,16 @@ A file of schedules/ is the shortest counterexample that the model check has for
 under the rule as it is, the same schedule must break nothing.
 
 Left out are the wordings of another repair (crash vectors), which this core does not have.
+
+The schedules show which message fields are necessary:
+
+| Field | Schedules that fail without it |
+|---|---|
+| Asker's incarnation in Answer | `confirmed_noanstag_*` |
+| Voter's incarnation and flag in Vote | `confirmed_nob_*`, `confirmed_noconftag_*` |
+| Candidate's incarnation in Vote | `as_written_novotetag_*` |
+| Request number and voter's incarnation in Confirmation | `confirmed_noconforder_*`, `confirmed_noconftag_*` |
+| Term and candidate's incarnation in Confirmation | None known |
 """
 
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Names of commits that clients ask for at any node, under all faults: what is said of them is so, and stays so."""
+"""The status that any node reports for a commit ID is true and stays true, under all faults (R4)."""
 
 from collections.abc import Iterator
 

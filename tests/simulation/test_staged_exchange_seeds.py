@@ -1,4 +1,4 @@
-"""Exchanges in many steps stay atomic when the origin, a peer or the leader is killed in any phase."""
+"""Exchanges in many steps stay atomic when the origin, a peer or the leader is killed in any phase (R11)."""
 
 import pytest
 from long_runs import soak

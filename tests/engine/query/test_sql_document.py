@@ -1,4 +1,4 @@
-"""Each section of docs/reference/sql.md has an example that runs, and docs/reference/functions.md lists exactly the existing functions."""
+"""The examples of docs/reference/sql.md run, and the query of docs/reference/functions.md lists the functions."""
 
 import re
 from pathlib import Path
@@ -18,9 +18,6 @@ from exdbsql.schema.model.domains import ELEMENT_CHECK, FIELD_CHECK
 DOCS = Path(__file__).parents[3] / "docs" / "reference"
 DOCUMENT = (DOCS / "sql.md").read_text(encoding="utf-8")
 FUNCTION_PAGE = (DOCS / "functions.md").read_text(encoding="utf-8")
-LISTED = set(
-    re.findall(r"`(\w+)`", FUNCTION_PAGE.partition("<!-- functions -->")[2].partition("<!-- end of functions -->")[0])
-)
 WRITTEN_OTHERWISE = {
     ELEMENT_CHECK,
     FIELD_CHECK,
@@ -34,14 +31,16 @@ WRITTEN_OTHERWISE = {
     "date",
 }
 """What has a syntax of its own, though the engine has it as a function."""
+EXISTING = {*REGISTRY.functions, *AGGREGATE_NAMES, *WINDOW_FUNCTIONS, *FORMS} - WRITTEN_OTHERWISE
 
 
 def test_each_function_that_exists_is_listed() -> None:
-    existing = {*REGISTRY.functions, *AGGREGATE_NAMES, *WINDOW_FUNCTIONS, *FORMS} - WRITTEN_OTHERWISE
-    assert existing - LISTED == set()
+    with exdbsql.connect() as con:
+        listed = {name for (name,) in con.execute(FUNCTION_PAGE.split("```sql")[1].split("```")[0])}
+    assert EXISTING - listed == set()
 
 
-@pytest.mark.parametrize("name", sorted(LISTED))
+@pytest.mark.parametrize("name", sorted(EXISTING))
 def test_each_function_that_is_listed_exists(name: str) -> None:
     try:
         Planner(Database(Dictionary())).prepare(f"SELECT {name}()")

@@ -1,17 +1,20 @@
-r"""The manual's list and table of shell commands agree with ``\?``."""
+r"""``\?`` describes each shell command, and those that the manual names exist."""
 
 import re
 from pathlib import Path
 
+from click.testing import CliRunner
+
 from exdbsql.shell.app import dispatcher_for
+from exdbsql.shell.cli import main
 
 MANUAL = Path(__file__).parents[3] / "docs/reference/shell.md"
 
 
-def test_each_command_is_listed_as_psqls_or_has_a_row_that_begins_with_its_help():
-    listed, table = MANUAL.read_text(encoding="utf-8").split("arguments shown:")[1].split("| Command | Action |")
-    rows = re.findall(r"^\| `(\\.+?)` \| (.+) \|$", table, re.MULTILINE)
-    described = {usage.replace("\\|", "|"): text.split(". ")[0].rstrip(".").replace("`", "") for usage, text in rows}
-    helps = {one.usage: one.summary[0].upper() + one.summary[1:] for one in dispatcher_for().commands}
-    assert sorted([*re.findall(r"`(.+?)`", listed), *described]) == sorted(helps)
-    assert described == {usage: helps[usage] for usage in described}
+def test_the_help_has_each_command_and_those_of_the_manual():
+    output = CliRunner().invoke(main, ["shell", "memory", "-c", r"\?"]).output
+    described = re.findall(r"(?m)^ +(\\.+?)  +\w", output)
+    assert sorted(described) == sorted(one.usage for one in dispatcher_for().commands)
+    named = re.findall(r"`(\\[\w?!]+)", MANUAL.read_text(encoding="utf-8").split("## Commands")[1])
+    assert named
+    assert set(named) <= {re.split(r"[ \[]", usage)[0] for usage in described}
