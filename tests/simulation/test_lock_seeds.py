@@ -28,7 +28,7 @@ def test_many_seeds(first):
     ("target", "method", "result", "symptom"),
     [
         (LockServer, "_note_applied", None, "lost a conflict"),
-        (LockTable, "are_free", True, "lost a conflict"),
+        (LockTable, "are_free", True, "both hold|lost a conflict"),
         (LockClient, "_held_locks", (), "both hold|lost a conflict"),
         (LockServer, "overdue", (), "wait for ever|locks remain"),
         (LockTable, "_resolve_cycles", None, "wait for ever"),
@@ -36,7 +36,7 @@ def test_many_seeds(first):
     ],
     ids=[
         "stale grant",
-        "unchecked commit",
+        "unchecked grant or commit",
         "no reclaim",
         "dead node keeps locks",
         "no deadlock detection",
