@@ -49,7 +49,7 @@ def test_with_tables_on_disk_and_spooled_recovery(monkeypatch: pytest.MonkeyPatc
         ("end-is-not-written", 0, "prepared, which had ended"),
         ("own-part-is-not-kept", 8, "only one part of the commits"),
         ("own-part-is-dropped-at-once", 8, "only one part of the commits"),
-        ("own-part-is-not-in-snapshots", 35, "only one part of the commits"),
+        ("own-part-is-not-in-snapshots", 34, "only one part of the commits"),
         ("dots-of-a-former-life", 1, "it names another change"),
         ("shipped-before-it-is-synced", 89, "has two dots"),
     ],
