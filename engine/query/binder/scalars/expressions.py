@@ -211,7 +211,8 @@ class ExpressionBinder:
         return IsTruth(BOOLEAN, False, arg, node.value, node.negated)
 
     def is_distinct(self, node: syntax.IsDistinct) -> Expr:
-        if rows.is_row(node.left) or rows.is_row(node.right):
+        sides = node.left, node.right
+        if any(map(rows.is_row, sides)) and not any(isinstance(side, syntax.Null) for side in sides):
             return rows.distinct_from(self, node)
         left, right = self.bind(node.left), self.bind(node.right)
         if node.is_symbol and (found := distances.distance(self.context, node, left, right)):
