@@ -68,3 +68,9 @@ def test_a_view_that_binds_in_no_version_does_not_keep_a_database_from_opening(t
     with exdbsql.connect(str(tmp_path)) as connection:
         assert connection.execute("TABLE t").fetchall() == [(1,)]
         connection.execute("DROP VIEW v")
+
+
+def test_rows_with_fields_of_similar_types_stay_identical():
+    query = "SELECT a *= b, a *<> b FROM (SELECT 1, 0.1::real) a, (SELECT 1::numeric, 0.1::float8) b"
+    with exdbsql.connect() as connection:
+        assert connection.execute(query).fetchall() == [(True, False)]

@@ -1,4 +1,4 @@
-"""The *image* of a record: the bytes that the operators ``*=`` and ``*<`` compare.
+"""The *image* of a record: the bytes that the operators ``*<`` and ``*>`` compare.
 
 PostgreSQL compares its stored forms. Integers, floats, dates and timestamps therefore sort as unsigned machine words.
 Other values are represented by their text.

@@ -178,7 +178,9 @@ def compare_images(context: StatementContext, node: syntax.Operator, left: Expr,
     if not all(side.type is not None and side.type.is_record for side in (left, right)):
         raise operators.no_operator(context, node, node.op, (left, right))
     operators.check_similar(context, node, left.known_type, right.known_type)
-    return operators.comparison(context, node, operators.COMPARISONS[node.op[1:]], image_of(left), image_of(right))
+    by_text = node.op in ("*=", "*<>")  # Releases accept fields of similar types, whose images would never be equal.
+    sides = (operators.cast(context, node, side, TEXT) if by_text else image_of(side) for side in (left, right))
+    return operators.comparison(context, node, operators.COMPARISONS[node.op[1:]], *sides)
 
 
 def is_null(record: Expr, negated: bool) -> Expr:
