@@ -12,7 +12,13 @@ from sqlglot import exp
 
 from exdbsql.shell.importing.mysql.constants import TEXT_TYPES
 from exdbsql.shell.importing.mysql.functions import has_quotient
-from exdbsql.shell.importing.mysql.operands import ignores_case, is_enum, output_columns, sort_key
+from exdbsql.shell.importing.mysql.operands import (
+    ignores_case,
+    is_enum,
+    output_columns,
+    sort_key,
+    sorts_distinct_values,
+)
 from exdbsql.shell.importing.translation.expressions import Node
 
 COMPARISONS: Final = ("eq", "neq", "gt", "gte", "lt", "lte", "nullsafeeq", "between", "in")
@@ -24,6 +30,8 @@ def find_differences(node: Node, *, only_utf8: bool) -> Iterator[str]:
         yield "case, accents and trailing spaces now count where it groups, deduplicates or merges text"
     if ignores_case(_compared(node)):
         yield "accents and trailing spaces now count where it compares or sorts text"
+    if node.key == "order" and isinstance(node.this, exp.Distinct) and not sorts_distinct_values(node):
+        yield "group_concat with DISTINCT places a repeated value by its first sort key"
     keeps_digits = node.meta.get("stored as", "").startswith(("double", "real", *TEXT_TYPES))
     keeps_digits |= bool(re.fullmatch(r"numeric\(\d+,(9|\d\d)\)", node.meta.get("stored as", "")))  # MySQL computes 9.
     if (keeps_digits or node.key in {"add", "sub", "mul", "div", "sum", "avg"}) and has_quotient(node):

@@ -62,6 +62,7 @@ class Dump:
         self._database = ""
         self._awaited: set[str] = set()  # the statements that must still follow
         self._placeholders: set[SourceName] = set()  # the views whose definitions must still follow
+        self._insert_triggers: dict[SourceName, list[str]] = {}  # by table, until its next INSERT
         self._has_end_marker = False  # whether closing SET statements must follow the last CREATE or INSERT
         # The last statement if it was an INSERT. Most statements repeat it with other rows.
         self._insert: tuple[bytes, Rows, Reading] | None = None
@@ -164,6 +165,8 @@ class Dump:
             table.keys.append(Key(kind.split()[0], name[1], clauses.group(), clauses.rest()))
         elif kind in _PROGRAMS and name[0] not in _SYSTEM_DATABASES:
             self.omissions.append(Omission(f'{kind.lower()} "{name[1]}"', "stored programs are not translated"))
+            if clauses.accept("BEFORE INSERT ON", "AFTER INSERT ON"):
+                self._insert_triggers.setdefault(clauses.path(name[0]), []).append(name[1])
         return True
 
     def _create_view(self, name: SourceName, modifiers: list[str], clauses: Clauses) -> None:
@@ -202,6 +205,9 @@ class Dump:
             self.rows[name] = Rows(self.file_name, self._spool, table, names, len(names) or self._script.row_width())
         elif self.rows[name].names != names and not table.columns:
             raise DumpError(f'the INSERT statements of table "{table.name}" name different columns')
+        for trigger in self._insert_triggers.pop(name, ()):
+            reason = f'trigger "{trigger}" did not run for its rows, so the rows or values that it writes are missing'
+            self.omissions.append(Omission(f'table "{table.name}"', reason))
         self.lacks_zone |= not self._variables.zone
         encoding, zone = self._encoding or self._variables.encoding, self._variables.zone or "+00:00"
         reading = Reading(encoding, zone, tuple(names), self._variables.has_mode("NO_AUTO_VALUE_ON_ZERO"))
@@ -216,7 +222,7 @@ class Dump:
         return self.tables.setdefault(name, SourceTable(*name))
 
     def _drop(self, name: SourceName) -> None:
-        for objects in (self.tables, self.rows, self.views):
+        for objects in (self.tables, self.rows, self.views, self._insert_triggers):
             objects.pop(name, None)
 
     def _drop_system_databases(self) -> None:

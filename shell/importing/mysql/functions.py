@@ -19,6 +19,7 @@ from exdbsql.shell.importing.mysql.operands import (
     is_integer,
     is_text,
     scale,
+    sorts_distinct_values,
 )
 from exdbsql.shell.importing.translation.expressions import Node, UntranslatableError
 from exdbsql.shell.importing.translation.templates import build, enclosed, typed
@@ -212,10 +213,17 @@ def _round(node: Node) -> Node:
 
 
 def _substring(node: Node) -> Node:
-    bounds = [node.args[key] for key in ("start", "length") if node.args.get(key)]
-    if not all(each.is_int and each.to_py() > 0 for each in bounds):
-        raise UntranslatableError("substring is translated only with positive constants")
-    return typed(exp.Anonymous(this="substr", expressions=[as_text(node.this), *bounds]), "text")
+    """A negative start counts from the end. A start outside the text, or a negative length, gives empty text."""
+    text = as_text(node.this)
+    start = "CASE WHEN b > 0 THEN b WHEN -b <= length(a) THEN length(a) + b + 1 WHEN b < 0 THEN length(a) + 1 END"
+    bounds = [
+        each
+        if each.is_int and each.to_py() > 0
+        else build(template, "int", text, build("CAST(a AS int)", "int", as_number(each)))
+        for key, template in (("start", start), ("length", "greatest(b, 0 * b)"))
+        if (each := node.args.get(key))
+    ]
+    return typed(exp.Anonymous(this="substr", expressions=[text, *bounds]), "text")
 
 
 def _trim(node: Node) -> Node:
@@ -244,6 +252,17 @@ def _group_concat(node: Node) -> Node:
     else:
         holder.set("this", as_text(holder.this))
     exact = any(map(is_exact, holder.this.expressions if isinstance(holder.this, exp.Distinct) else [holder.this]))
+    if holder is not node and isinstance(holder.this, exp.Distinct) and not sorts_distinct_values(holder):
+        # The target sorts DISTINCT values only by themselves, so a subquery removes the duplicates after the sort.
+        holder.set("this", holder.this.expressions[0])
+        node = build(
+            "array_to_string(NULLIF(ARRAY(SELECT v FROM unnest(a) WITH ORDINALITY AS u(v, n)"
+            " WHERE v IS NOT NULL GROUP BY v ORDER BY min(n)), '{}'), b)",
+            "text",
+            exp.Anonymous(this="array_agg", expressions=[holder]),
+            node.args.get("separator") or exp.Literal.string(","),
+            **{name: exp.column(name) for name in "vn"},
+        )
     return typed(node, EXACT_TEXT if exact else "text")
 
 

@@ -23,6 +23,12 @@ def primary_key(table: TargetTable) -> list[str]:
     return [f"PRIMARY KEY ({_columns(table, key.body)})" for key in table.source.keys if key.kind == "PRIMARY"]
 
 
+def primary_key_columns(table: TargetTable) -> list[str]:
+    """Returns their names in the target."""
+    parts = (part for key in table.source.keys if key.kind == "PRIMARY" for part in Clauses(key.body).split())
+    return [_column(table, part.value()) for part in parts]
+
+
 def translate_key(
     key: Key, table: TargetTable, tables: Mapping[SourceName, TargetTable], names: Namespace, constraints: Namespace
 ) -> Iterator[Definition | Omission]:
@@ -66,7 +72,7 @@ def _index_part(part: Clauses, table: TargetTable, *, unique: bool) -> str:
     if expression := part.group():
         sql = f"({table.translator.value(expression, table.relation)})"
     else:
-        sql = _column(table, part.value())
+        sql = quote(_column(table, part.value()))
         if (length := part.group()) and unique:
             sql = f"substr({sql}, 1, {Clauses(length).integer()})"
     return f"{sql} DESC" if part.accept("DESC") else sql
@@ -91,10 +97,10 @@ def _foreign_key(key: Key, options: Clauses, table: TargetTable, tables: Mapping
 
 
 def _columns(table: TargetTable, body: str) -> str:
-    return ", ".join(_column(table, part.value()) for part in Clauses(body).split())
+    return ", ".join(quote(_column(table, part.value())) for part in Clauses(body).split())
 
 
 def _column(table: TargetTable, name: str) -> str:
     if name.lower() not in table.columns:
         raise UntranslatableError(f'table "{table.source.name}" has no column "{name}"')
-    return quote(table.columns[name.lower()].name)
+    return table.columns[name.lower()].name

@@ -64,6 +64,11 @@ def sort_key(ordered: Node) -> Node:
     return key
 
 
+def sorts_distinct_values(order: Node) -> bool:
+    """Whether the arguments of an aggregate have the form ``DISTINCT x ORDER BY x``."""
+    return isinstance(order.this, exp.Distinct) and order.this.expressions == [each.this for each in order.expressions]
+
+
 def is_integer(node: Node) -> bool:
     """Whether the value is an integer."""
     return has_type(node, *exp.DataType.INTEGER_TYPES) and not has_type(node, _TYPE.BIT)

@@ -10,6 +10,7 @@ from exdbsql.shell.importing.mysql.clauses import TOKEN
 from exdbsql.shell.importing.mysql.constants import TEXT_TYPES
 from exdbsql.shell.importing.mysql.differences import COMPARISONS, find_differences
 from exdbsql.shell.importing.mysql.functions import CALLS, RULES, rounded
+from exdbsql.shell.importing.mysql.grouping import add_dependent_keys
 from exdbsql.shell.importing.mysql.operands import (
     EXACT_TEXT,
     as_condition,
@@ -28,6 +29,7 @@ from exdbsql.shell.importing.mysql.operands import (
     output_columns,
     scale,
     sort_key,
+    sorts_distinct_values,
 )
 from exdbsql.shell.importing.steps import Name
 from exdbsql.shell.importing.translation.expressions import Node, Relation, Translator, UntranslatableError
@@ -58,6 +60,7 @@ class MySQLTranslator(Translator):
     def __init__(self, *, only_utf8: bool) -> None:
         super().__init__("mysql", self._rewrite)
         self.sequences: dict[tuple[str, str], Name] = {}
+        self.primary_keys: dict[Name, list[str]] = {}  # with the names in the target
         self._only_utf8 = only_utf8
 
     def parse(self, sql: str) -> Node:
@@ -96,6 +99,8 @@ class MySQLTranslator(Translator):
 
     def _rewrite(self, node: Node) -> Node:
         self.differences.update(find_differences(node, only_utf8=self._only_utf8))
+        if node.key == "select":
+            add_dependent_keys(node, self.primary_keys)
         if node.key in _UNCHANGED:
             return node
         rule = _RULES.get(node.key)
@@ -265,9 +270,7 @@ def _ordered(node: Node) -> Node:
         raise UntranslatableError("group_concat sorts by a position")
     if is_enum(key):
         raise UntranslatableError("it sorts by an enum or set")
-    distinct = (
-        isinstance(query, exp.SetOperation) or query.args.get("distinct") or isinstance(node.parent.this, exp.Distinct)
-    )
+    distinct = isinstance(query, exp.SetOperation) or query.args.get("distinct") or sorts_distinct_values(node.parent)
     if ignores_case([key]) and not distinct:
         node.set("this", _folded(key.copy()))
     return node

@@ -19,7 +19,7 @@ from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.shell.importing.mysql.constants import CONSTANT
 from exdbsql.shell.importing.mysql.definitions import CASE_SENSITIVE
 from exdbsql.shell.importing.mysql.dump import Dump, SourceName, SourceView
-from exdbsql.shell.importing.mysql.keys import primary_key, translate_key
+from exdbsql.shell.importing.mysql.keys import primary_key, primary_key_columns, translate_key
 from exdbsql.shell.importing.mysql.rewrites import MySQLTranslator
 from exdbsql.shell.importing.mysql.script import DumpError, Script
 from exdbsql.shell.importing.mysql.tables import TargetTable
@@ -147,6 +147,7 @@ class _Planner:
             columns = list(map(self._namespace().add, rows.names))
             return Table(table.name, "", columns, partial(rows.read, range(rows.width)), rows.locate, rows.count)
         create = table.create(primary_key(table))
+        self._translator.primary_keys[table.name] = primary_key_columns(table)
         for key in table.identities:
             largest = rows.largest.get(key, rows.count) if rows else 0
             self._next_values[table.name, table.columns[key].name] = max(table.source.next_value, largest + 1)

@@ -122,11 +122,32 @@ def test_views_that_depend_on_a_case_insensitive_collation_are_listed(importer, 
         ("b = '0011'", "bits or bytes"),
         ("s = _binary'a'", "binary strings"),
         ("group_concat(n ORDER BY 1)", "by a position"),
+        ("group_concat(DISTINCT s ORDER BY n)", "by its first sort key"),
     ],
 )
 def test_views_that_could_give_other_answers_are_listed(importer, expression, reason):
     dump = f"CREATE TABLE t (s text, n int, b bit(4)) CHARSET latin1; CREATE VIEW v AS SELECT {expression} FROM t;"
     assert reason in importer.load(dump)['view "v"']
+
+
+@pytest.mark.parametrize(
+    "join",
+    [
+        "JOIN t b ON a.id = b.n",
+        "JOIN t b ON a.n = b.id OR b.n = 1",
+        "RIGHT JOIN t b ON a.n = b.id",
+        "LEFT JOIN t b ON a.n = b.id AND c.n = 1",
+    ],
+)
+def test_a_view_with_a_column_that_varies_within_a_group_is_refused(importer, join):
+    view = f"CREATE VIEW v AS SELECT b.n FROM t c JOIN t a {join} GROUP BY a.id;"
+    assert "GROUP BY" in importer.load(f"CREATE TABLE t (id int PRIMARY KEY, n int); {view}")['view "v"']
+
+
+def test_a_trigger_that_would_have_run_for_the_rows_is_listed(importer):
+    trigger, row = "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.id = 2;", "INSERT INTO t VALUES (1, '');"
+    assert 'trigger "g" did not run' in importer.load(TABLE + trigger + row)['table "t"']
+    assert 'table "t"' not in importer.load(TABLE + row + trigger, if_exists="replace")
 
 
 def test_numbers_keep_their_values(importer):

@@ -27,3 +27,8 @@ CREATE VIEW members AS SELECT s IN (SELECT s FROM t UNION ALL SELECT 'q'), i IN 
 CREATE VIEW unions AS SELECT n / 3, s = 'ABC' FROM (SELECT 1 AS n, s FROM t UNION ALL SELECT d, x FROM t) w;
 CREATE VIEW branches AS SELECT i FROM t UNION ALL SELECT d FROM t UNION ALL SELECT s FROM t;
 CREATE VIEW first_groups AS SELECT i, count(*) FROM t GROUP BY i LIMIT 2;
+CREATE VIEW parts AS SELECT substr(s, i), substr('abc', -i), substr(s, -3, i), substr('abc', 2, i), substr(s, d) FROM t;
+CREATE VIEW lists AS SELECT group_concat(DISTINCT i * 2 ORDER BY i * 2), group_concat(DISTINCT x ORDER BY x),
+  group_concat(DISTINCT b ORDER BY id DESC SEPARATOR '; '), group_concat(DISTINCT x ORDER BY s) FROM t GROUP BY id = 3;
+CREATE VIEW dependent AS SELECT b.s, c.x, count(*) FROM t a JOIN t b LEFT JOIN t c ON c.id = b.i JOIN t d
+  WHERE b.id = a.id AND d.id > 1 GROUP BY a.id;
