@@ -97,7 +97,7 @@ class StatementTimer:
                 usage.rows += answer[2] - 1
             return
         now = self.ended = perf_counter()
-        seconds = now - (max(self.planned_at, started))
+        seconds = now - max(started, self.planned_at)
         rows = answer[2] if answer[3] is None else len(answer[1] or ())
         if usage.is_removed:
             usage = self._usage_of_plan(planned, sql)
