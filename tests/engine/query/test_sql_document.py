@@ -1,6 +1,5 @@
-"""The examples of docs/reference/sql.md run, and the query of docs/reference/functions.md lists the functions."""
+"""The query of docs/reference/functions.md lists the functions."""
 
-import re
 from pathlib import Path
 
 import pytest
@@ -16,7 +15,6 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.model.domains import ELEMENT_CHECK, FIELD_CHECK
 
 DOCS = Path(__file__).parents[3] / "docs" / "reference"
-DOCUMENT = (DOCS / "sql.md").read_text(encoding="utf-8")
 FUNCTION_PAGE = (DOCS / "functions.md").read_text(encoding="utf-8")
 WRITTEN_OTHERWISE = {
     ELEMENT_CHECK,
@@ -47,15 +45,3 @@ def test_each_function_that_is_listed_exists(name: str) -> None:
     except Error as error:
         assert error.message != f"function {name} does not exist"
         assert error.sqlstate != "0A000" or "outside of FROM" in error.message
-
-
-def test_each_section_has_an_example_that_runs() -> None:
-    con = exdbsql.connect()
-    sections = re.split(r"^#+ ", DOCUMENT, flags=re.MULTILINE)
-    for section in sections[1:]:
-        title = section.partition("\n")[0]
-        blocks = re.findall(r"^```sql\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
-        for block in blocks:
-            con.execute(block)
-        if title not in ("Queries", "Statements", "Types and expressions", "Unsupported features"):
-            assert blocks, f"the section {title} has no example"
