@@ -1,4 +1,9 @@
-"""How a fault of one node delays the commits on the other two, beside etcd. Each fault strikes a new cluster."""
+"""How a fault of one node delays the commits on the other two, beside etcd. Each fault strikes a new cluster.
+
+Both systems have their default settings. Two clients on each sound node update their own rows. One of etcd's retries
+after 0.25 s, because a request to a lost leader would wait longer than the election. After a flipped bit, a client
+reads the file's rows.
+"""
 
 import argparse
 import json

@@ -5,6 +5,7 @@ summary is computed from the tables on the page.
 """
 
 import argparse
+import ast
 import re
 import shutil
 import subprocess
@@ -63,6 +64,19 @@ SECTIONS = {
     "embedded": Section("application.py --modes default,locks", "--orders 2000 --rounds 1"),
     "startup": Section("startup.py", "--rounds 1"),
 }
+ABRIDGED = {
+    "calls": "Locks|Total",
+    "sysbench": "^Transactions|write_only`, 12",
+    "django": "^Median.*Checkout",
+    "import": "CSV",
+    "sites": "^Sites|^SCATTER|: [15]00,000",
+    "confined": "SCATTER of 20",
+    "search": "jsonb",
+    "routines": "trigger",
+    "embedded": "two updates|upsert|point read|^Processor.*TPC-C",
+}
+"""The page has only the best and worst rows of these sections, and those that match as in `Headline.rows`."""
+TABLE = re.compile(r"(?:^\|.*\n)+", re.MULTILINE)
 
 
 class Headline(NamedTuple):
@@ -125,7 +139,7 @@ def write_block(path: Path, name: str, text: str) -> None:
 
 def table_rows(text: str) -> Iterator[tuple[list[str], list[str]]]:
     """Yield the titles of the columns and the cells for each row of each table."""
-    for table in re.findall(r"(?:^\|.*\n)+", text, re.MULTILINE):
+    for table in TABLE.findall(text):
         titles, _, *rows = ([cell.strip() for cell in line.split("|")[1:-1]] for line in table.splitlines())
         yield from ((titles, cells) for cells in rows)
 
@@ -139,13 +153,49 @@ def ratios(text: str) -> Iterator[tuple[str, str, float]]:
                 yield f"{titles[0]}: {cells[0]}", series, float(cell)
 
 
+def abridge(table: str, wanted: str) -> str:
+    """Keep the `wanted` rows and those with an extreme ratio. A last row has the mean ratios of the whole table."""
+    titles = next(table_rows(table))[0]
+    rows = [cells for _, cells in table_rows(table) if cells[0] != MEAN]
+    kept = [cells for cells in rows if re.search(wanted, f"{titles[0]}: {cells[0]}")]
+    means = [""] * len(titles)
+    for column, title in enumerate(titles[1:], 1):
+        if title.startswith("Ratio"):
+            by_ratio = sorted((float(cells[column]), cells) for cells in rows if cells[column])
+            kept += [by_ratio[0][1], by_ratio[-1][1]]
+            means[column] = ratio(geometric_mean(value for value, _ in by_ratio))
+    lines = [*table.splitlines()[:2], *(row(*cells) for cells in rows if cells in kept)]
+    if any(means):
+        lines.append(row(f"{MEAN} of {len(rows)}", *means[1:]))
+    return "\n".join(lines) + "\n"
+
+
+def write_section(page: Path, name: str, command: str, run: str, output: str) -> None:
+    """Write a program's output. Sections with the same commit, date and machine share a numbered `run`."""
+    runs = {text: int(number) for number, text in re.findall(r"- Run (\d+): (.+)", read_block(page, "runs"))}
+    runs.setdefault(run, max(runs.values(), default=0) + 1)
+    if name in ABRIDGED:
+        output = TABLE.sub(lambda table: abridge(table[0], ABRIDGED[name]), output)
+    elif any(headline.section == name for headline in HEADLINES):
+        output = re.sub(rf"\| {MEAN} \|  \|.*\n", "", output)  # The summary has it.
+    write_block(page, name, f"`{command}` (run {runs[run]}){', abridged' if name in ABRIDGED else ''}.\n{output}")
+    written = page.read_text(encoding="utf-8")
+    write_block(page, "runs", "\n".join(f"- Run {n}: {text}" for text, n in runs.items() if f"(run {n})" in written))
+
+
+def _spread(values: list[tuple[str, float]]) -> Spread:
+    shown = [value for _, value in values]
+    means = [value for name, value in values if f": {MEAN} of " in name]
+    return Spread(geometric_mean(means or shown), min(shown), max(shown))
+
+
 def summarize(page: Path) -> Iterator[tuple[Headline, list[Spread | None]]]:
     """Yield each headline that has figures, with its spread in each of the `SERIES`."""
     for headline in HEADLINES:
         cells = [cell for cell in ratios(read_block(page, headline.section)) if re.search(headline.rows, cell[0])]
-        columns = [[value for _, series, value in cells if series == wanted] for wanted in SERIES]
+        columns = [[(name, value) for name, series, value in cells if series == wanted] for wanted in SERIES]
         if cells:
-            yield headline, [Spread(geometric_mean(one), min(one), max(one)) if one else None for one in columns]
+            yield headline, [_spread(one) if one else None for one in columns]
 
 
 def _cell(spread: Spread | None) -> str:
@@ -198,18 +248,32 @@ def run_section(name: str, root: Path, is_trial: bool) -> int:
     section, start = SECTIONS[name], time.monotonic()
     command = f"benchmarks/{section.command}{f' {section.smallest}' if is_trial else ''}"
     print(f"== {name}: python {command}", flush=True)
-    caption = f"`python {command}` on {commit()}, {date.today()}, {machine()}."
+    run = f"{commit()}, {date.today()}, {machine()}."
     done = subprocess.run([sys.executable, *command.split()], cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
     if done.returncode:
         print(f"{name} {'is skipped' if done.returncode == SKIPPED else 'failed'} and keeps its figures\n", flush=True)
     else:
-        write_block(root / PAGE, name, f"{caption}\n{done.stdout}")
+        write_section(root / PAGE, name, f"python {command}", run, done.stdout)
         print(f"{done.stdout}\n{name} took {time.monotonic() - start:.0f} s\n", flush=True)
     return done.returncode
 
 
+def further_programs() -> Iterator[str]:
+    """Yield the name and the purpose of each benchmark that has no section."""
+    omitted = {"publish.py", "cluster_node.py", "counting_node.py"}
+    omitted |= {section.command.split()[0] for section in SECTIONS.values()}
+    for path in sorted(ROOT.glob("benchmarks/*.py")):
+        source = path.read_text(encoding="utf-8")
+        if '"__main__"' in source and path.name not in omitted:
+            purpose = (ast.get_docstring(ast.parse(source)) or "").partition("\n")[0]
+            yield f"  {path.name}: {purpose}"
+
+
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
+    epilog = "\n".join(["further programs, which only print their results:", *further_programs()])
+    parser = argparse.ArgumentParser(
+        description=__doc__, epilog=epilog, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("sections", nargs="*", metavar="SECTION", help=f"{', '.join(SECTIONS)}; by default all")
     parser.add_argument("--trial", type=Path, metavar="DIR", help="use the smallest sizes, and write to copies in DIR")
     options = parser.parse_args()

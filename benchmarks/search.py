@@ -1,4 +1,8 @@
-"""Measures selective searches in GIN and GiST indexes, and inserts under an exclusion constraint, beside PostgreSQL."""
+"""Measures selective searches in GIN and GiST indexes, and inserts under an exclusion constraint, beside PostgreSQL.
+
+Both servers load their tables and build their indexes at the same time. The inserts start after a pause, in which
+exdbsql finishes the checkpoint of the load.
+"""
 
 import argparse
 import re

@@ -1,6 +1,8 @@
 """The server's CPU time for statements in the shapes of applications, on full tables beside PostgreSQL.
 
 The schema and the statements are in marketplace/. The program fails if the servers' answers differ.
+
+A statement's time is the median of up to five runs after the first, and counts as at least 0.1 ms.
 """
 
 import argparse

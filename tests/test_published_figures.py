@@ -63,6 +63,28 @@ def test_only_a_section_that_succeeds_replaces_its_figures(publish, copy, monkey
     assert publish.read_block(copy / publish.PAGE, "sysbench").endswith(f"{'old' if status else 'new'} figures\n\n")
 
 
+def test_an_abridged_section_keeps_the_mean_and_the_range_of_all_rows(publish, copy):
+    rates = {"worst": [100, 25], "hidden": [100, 50], "jsonb": [100, 50], "best": [100, 100], "also hidden": [100, 99]}
+    table = importlib.import_module("report").comparison("Rate", ["PostgreSQL", "One node"], rates, is_rate=True)
+    page = copy / publish.PAGE
+    publish.write_section(page, "search", "search.py", "here", "\n".join(table) + "\n")
+    names = [cells[0] for _, cells in publish.table_rows(publish.read_block(page, "search"))]
+    assert names == ["worst", "jsonb", "best", "Geometric mean of 5"]
+    publish.write_summary(copy)
+    assert "indexes | PostgreSQL | **0.57** (0.25 to 1.00)" in publish.read_block(page, "summary")
+
+
+def test_sections_share_a_run_and_an_unused_run_is_removed(publish, tmp_path):
+    page = tmp_path / "page.md"
+    page.write_text("".join(f"<!-- {name} -->\n<!-- end -->\n" for name in ("a", "b", "runs")))
+    for name, run in ("a", "old"), ("b", "old"), ("a", "new"):
+        publish.write_section(page, name, name, run, "")
+    assert publish.read_block(page, "runs") == "- Run 1: old\n- Run 2: new\n\n"
+    publish.write_section(page, "b", "b", "new", "")
+    assert publish.read_block(page, "runs") == "- Run 2: new\n\n"
+    assert publish.read_block(page, "b") == "`b` (run 2).\n\n"
+
+
 def test_filling_an_empty_block_keeps_the_next_one(publish, tmp_path):
     page, rest = tmp_path / "page.md", "<!-- end -->\n<!-- b -->\n<!-- end -->\n"
     page.write_text(f"<!-- a -->\n{rest}")
@@ -71,7 +93,7 @@ def test_filling_an_empty_block_keeps_the_next_one(publish, tmp_path):
 
 
 def test_each_benchmark_program_is_a_section_or_listed(publish):
-    listed = set(re.findall(r"^\| `(\w+\.py)", (ROOT / publish.PAGE).read_text(encoding="utf-8"), re.MULTILINE))
+    listed = set(re.findall(r"^  (\w+\.py): \w", "\n".join(publish.further_programs()), re.MULTILINE))
     sections = {section.command.split()[0] for section in publish.SECTIONS.values()}
     programs = {path.name for path in ROOT.glob("benchmarks/*.py") if '"__main__"' in path.read_text(encoding="utf-8")}
     assert listed | sections == programs - {"publish.py", "cluster_node.py", "counting_node.py"}
