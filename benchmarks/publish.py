@@ -71,6 +71,7 @@ ABRIDGED = {
     "import": "CSV",
     "sites": "^Sites|^SCATTER|: [15]00,000",
     "confined": "SCATTER of 20",
+    "history": "target|without readers|second at",
     "search": "jsonb",
     "routines": "trigger",
     "embedded": "two updates|upsert|point read|^Processor.*TPC-C",
