@@ -13,7 +13,7 @@ def values(key):
 
 
 def test_the_directories_of_the_manual_are_writable():
-    configured = re.findall(r'^(?:directory|state_dir) = "(/[^"]*)"', MANUAL, re.MULTILINE)
+    configured = re.findall(r'^(?:directory|state_dir|url) = "(/[^"]*)"', MANUAL, re.MULTILINE)
     mentioned = re.findall(r"/var/(?!tmp/)[\w/.-]*exdbsql", MANUAL + UNIT)
     writable = [f"/var/lib/{name}" for name in values("StateDirectory")] + values("ReadWritePaths")
     assert configured
