@@ -555,21 +555,27 @@ def test_a_joining_node_gets_the_state_while_others_write(tmp_path: Path) -> Non
             made.nodes[0].put(f"k{i}", "x" * 1000)
         enough = threading.Event()
 
-        def write() -> None:
-            i = 0
+        def write() -> int:
+            count = 0
             while not enough.is_set():
-                made.nodes[1].put("busy", i)
-                i += 1
+                made.nodes[1].put(f"busy{count}", count)  # a new key, so that no later write hides a lost one
+                count += 1
+            return count
 
-        writer = threading.Thread(target=write)
-        writer.start()
-        try:
-            made.start(2, [*made.nodes_list, ClusterNodeParams(f"127.0.0.1:{addresses[0]}", 0)])
-            made.ready(2)
-        finally:
-            enough.set()
-            writer.join(DEADLINE_S)
+        with ThreadPoolExecutor(1) as pool:
+            writer = pool.submit(write)
+            try:
+                eventually(lambda: "busy0" in made.nodes[1].machine.values)
+                joined = made.start(2, [*made.nodes_list, ClusterNodeParams(f"127.0.0.1:{addresses[0]}", 0)])
+                made.ready(2)
+                assert "busy0" in joined.machine.values
+                seen = len(made.nodes[1].machine.values)
+                eventually(lambda: writer.done() or len(made.nodes[1].machine.values) > seen + 1)
+            finally:
+                enough.set()
+        written = {f"k{i}": "x" * 1000 for i in range(300)} | {f"busy{i}": i for i in range(writer.result())}
         made.same_state()
+        assert joined.machine.values == written
 
 
 def test_the_worked_example_of_scatter_and_gather_over_sockets(tmp_path: Path) -> None:

@@ -1,7 +1,6 @@
 """Fibers: code that waits, in the thread of an event loop."""
 
 import asyncio
-import gc
 import threading
 import time
 from collections.abc import Callable, Coroutine
@@ -248,12 +247,12 @@ def test_a_loop_that_ends_takes_its_waiting_fibers_along() -> None:
     async def main() -> None:
         pool = Fibers(asyncio.get_running_loop())
         pool.begin(lambda get: ended.append(get()), work)
+        assert ended == []
         pool.close()
+        assert ended == ["GreenletExit"]
 
     asyncio.run(main())
-    call.settle(None)  # into the void
-    gc.collect()
-    assert ended in ([], ["GreenletExit"])
+    call.settle(None)  # must not reach the closed loop
 
 
 def test_a_loop_that_waits_for_no_descriptors_is_woken_its_own_way(monkeypatch: pytest.MonkeyPatch) -> None:

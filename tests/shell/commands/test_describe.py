@@ -1,6 +1,7 @@
 """``\\d`` and its siblings, on a database of this process."""
 
 from collections.abc import Iterator
+from itertools import takewhile
 
 import pytest
 
@@ -149,16 +150,23 @@ def test_the_long_list_of_tables_has_place_and_size(bench):
 
 
 def test_the_list_of_everything_and_patterns(bench):
-    bench.run("\\d")
-    text = bench.written()
-    for name in ("My Notes", "sites_by_name", "rough", "tickets"):
-        assert name in text
-    bench.run("\\dt si*")
-    assert "My Notes" not in bench.written()
-    bench.run("\\d sites_by_name")
-    assert "sites_by_name" in bench.written()
-    bench.run("\\d *s")
-    assert bench.written().count("Table ") == 3
+    def listed(command, heading):
+        """The values in the first column with this heading."""
+        bench.run(command)
+        lines = ([cell.strip() for cell in line.split("|")] for line in bench.written().splitlines())
+        column = next(cells.index(heading) for cells in lines if heading in cells)
+        next(lines)  # the rule below the headings
+        return [cells[column] for cells in takewhile(lambda cells: len(cells) > 1, lines)]
+
+    assert listed("\\d", "table") == ["My Notes", "sites", "visits"]
+    assert {"sites_by_name", "visits_once"} <= set(listed("\\d", "index"))
+    assert listed("\\d", "view") == ["rough"]
+    assert listed("\\d", "sequence") == ["tickets", "visits_id_seq", "visits_number_seq"]
+    assert listed("\\dt si*", "table") == listed("\\dt S?TES", "table") == ["sites"]
+    assert listed("\\d sites_by_name", "index") == ["sites_by_name"]
+    bench.run("\\d *it*s")
+    titles = [line for line in bench.written().splitlines() if line.startswith("Table ")]
+    assert titles == ['Table "sites" (replicated)', 'Table "visits" (replicated)']
     bench.run('\\d "My Notes"')
     assert " A b    | integer" in bench.written()
 
