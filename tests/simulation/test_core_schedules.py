@@ -360,3 +360,20 @@ def test_a_durable_follower_waits_for_the_leaders_word() -> None:
     command_of(stage, A)
     stage.arrive(Append, A, B)
     assert node.commit == node.log.last_index - 1
+
+
+def test_a_vote_of_an_earlier_term_does_not_count() -> None:
+    stage = Stage((1, 1, 1))
+    stage.stand(A)
+    stage.arrive(VoteRequest, A, B)
+    stage.stand(A)
+    stage.arrive(Vote, B, A, term=1, granted=True)
+    assert not any(isinstance(message, ConfirmRequest) for _, _, message in stage.sent)
+
+
+def test_a_recovering_node_learns_of_new_members_whose_answers_it_needs() -> None:
+    stage = Stage((1, 1, 1))
+    stage.crash(A)
+    node, added = stage.nodes[A], Member(D, "n3", 1)
+    node.step(B, Answer(CLUSTER, node.core.incarnation, 1, Configuration(5, (*stage.members, added))))
+    assert node.peers().get(D) == added

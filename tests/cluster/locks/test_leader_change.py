@@ -1,15 +1,18 @@
 """Lock clients and servers at a change of leader (R16)."""
 
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.client import LockClient
+from exdbsql.cluster.locks.sequences import SequenceServer
 from exdbsql.cluster.locks.server import LockServer
 from exdbsql.cluster.locks.table import GRANTED, LockRequest
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.replica.lock_epochs import NO_EPOCH
+from exdbsql.cluster.state_machine import Reservation
 from exdbsql.schema.isolation.lock_modes import EXCLUSIVE_LOCK, FOR_UPDATE, RELATIONS
 
 
@@ -52,3 +55,13 @@ def test_a_node_that_keeps_reconnecting_does_not_delay_all_locks_for_ever():
         server.disconnect(1)
         assert tenth > 20 or server.overdue() == []
     assert server.overdue() == [1]
+
+
+def test_values_that_are_reserved_during_a_hand_over_are_returned():
+    store, host, answers = Mock(), Mock(now=lambda: 0), []
+    SequenceServer(1, store, host).ask((0, 1), 7, 1, answers.append)
+    _, settle = host.propose.call_args.args
+    host.accepts.return_value = False
+    settle(reservation := Reservation(7, range(1, 33), 0, None, None))
+    store.returning.assert_called_once_with(reservation, 0)
+    assert (host.propose.call_args.args[0], answers) == (store.returning.return_value, [])

@@ -6,7 +6,7 @@ import resource
 import shutil
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from threading import Barrier, Lock, Thread
 from time import sleep
@@ -292,6 +292,7 @@ def test_a_file_that_is_removed_takes_no_more(folder: Path) -> None:
         with pytest.raises(OperationalError, match="was removed while the database was open") as caught:
             log.append(b"would be gone")
         assert caught.value.sqlstate == "58030"
+        assert "Export them" in caught.value.hint  # a restart would lose the rows
     with pytest.raises(OperationalError, match="was removed"):
         log.begin_segment()
     log.close()
@@ -424,4 +425,59 @@ def test_an_interrupted_segment_or_sync_loses_nothing(folder: Path) -> None:
             log.append(b"on")
             assert read(crashed(folder))[1] == there, number
         assert number > 3
+    log.close()
+
+
+def test_a_failed_start_unlocks_the_folder(folder: Path) -> None:
+    new(folder).close()
+    obstacle = folder / f"not a file{wal._UNFINISHED}"
+    obstacle.mkdir()
+    with pytest.raises(OperationalError) as caught:
+        WriteAheadLog(folder)
+    obstacle.rmdir()
+    assert read(folder) == ([b"the state"], [])
+    assert obstacle.name in str(caught.value)
+
+
+@pytest.mark.parametrize("is_ours", [True, False])
+def test_only_a_file_of_another_format_suggests_another_version(folder: Path, is_ours: bool) -> None:
+    new(folder).close()
+    segment(folder).write_bytes(wal._HEADER.pack(wal.MAGIC if is_ours else b"foreign", 99))
+    with pytest.raises(OperationalError, match="not an exdbsql file") as caught:
+        read(folder)
+    assert ("version" in (caught.value.hint or "")) is is_ours
+
+
+def test_the_sync_of_a_checkpoint_is_timed(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    log, clock = new(folder), [100.0]
+    file, before = log.begin_segment(), log.counters.checkpoint_sync_s
+    monkeypatch.setattr(wal, "monotonic", lambda: clock[-1])
+    monkeypatch.setattr(wal, "sync_file", lambda file: clock.append(103.0))
+    file.finish()
+    log.close()
+    assert log.counters.checkpoint_sync_s == before + 3
+
+
+def test_a_record_uses_the_reserve_of_a_full_disk(folder: Path) -> None:
+    log = new(folder)
+
+    def full(file: int, data: Any, place: int) -> int:
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    with pytest.MonkeyPatch.context() as patched:
+        patched.setattr(os, "pwrite", full)
+        log.make_room = lambda size, can_wait: patched.undo() or True
+        log.append(b"fits now")
+    log.close()
+    assert read(folder)[1] == [b"fits now"]
+
+
+def test_a_finished_checkpoint_holds_no_descriptor(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    log, synced = new(folder), []
+    file = log.begin_segment()
+    monkeypatch.setattr(wal, "sync_file", synced.append)
+    file.finish()
+    checkpoint = max(folder.glob("*.checkpoint")).stat()
+    with suppress(OSError):  # the descriptor is closed, or another thread has reused it
+        assert not os.path.samestat(os.fstat(synced[0]), checkpoint)
     log.close()

@@ -559,3 +559,36 @@ def test_an_index_with_corrected_operators_stays_unique_under_concurrent_writes(
         cluster.order(proposal)
     for db in cluster.nodes:
         assert sorted(row[2] for row in db.tables["t"].rows_at().values()) == sorted(set(notes))
+
+
+def replace_table(cluster: Cluster) -> None:
+    """Record an entry of node 0 that replaces the table `t` and keeps its shape."""
+    cluster.position += 1
+    for db in cluster.nodes:
+        db.certification.remember(cluster.position, 0, [(db.tables["t"], {certification.REWRITTEN: None})])
+
+
+def test_a_write_to_a_table_that_was_replaced_meanwhile_fails(cluster: Cluster) -> None:
+    late = cluster.propose(1, putting((1, 10, "a")))
+    replace_table(cluster)
+    assert isinstance(cluster.order(late), ConflictError)
+
+
+@pytest.mark.parametrize("has_level_3", [False, True])
+def test_a_read_of_a_replaced_table_fails_only_from_level_3(cluster: Cluster, has_level_3: bool) -> None:
+    """Below that level, the verdict must be that of the older releases."""
+
+    def work(txn: Any, db: Database) -> None:
+        txn.get(db.tables["t"], 1)
+        putting((1, 1), table="pairs")(txn, db)
+
+    for db in cluster.nodes:
+        db.certification.claims.are_required = has_level_3
+    late = cluster.propose(1, work, SERIALIZABLE)
+    replace_table(cluster)
+    assert isinstance(cluster.order(late), ConflictError) is has_level_3
+
+
+def test_the_generated_checks_suffice_for_an_ordinary_commit(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("exdbsql.engine.database.certify", lambda *_: pytest.fail("the complete checks ran"))
+    assert cluster.commit(0, (1, 10, "a")) is None

@@ -99,3 +99,26 @@ def test_a_conflict_behind_the_horizon_is_found(node, first, second):
     node.load("named")
     assert node.engine.certification.summary.horizon >= position
     assert isinstance(node.apply(delayed), ConflictError)
+
+
+def test_the_horizon_passes_only_the_periods_that_do_not_fit():
+    summary = history_summary.HistorySummary()
+    for position in range(1, history_summary.KEPT_PERIODS + 3):
+        summary.weight = history_summary.KEPT_BYTES
+        summary.close_period(position, 0)
+    assert summary.horizon == 2
+
+
+def test_the_horizon_passes_the_oldest_of_too_many_ranges(monkeypatch):
+    monkeypatch.setattr(history_summary, "KEPT_RANGES", 2)
+    summary = history_summary.HistorySummary()
+    for position in range(1, 5):
+        summary.add_range(position, 7, history_summary.ALL_KEYS, False)
+        summary.close_period(position, 0)
+    assert (summary.horizon, [position for position, _, _ in summary.ranges]) == (2, [3, 4])
+
+
+def test_any_row_may_have_been_deleted_before_the_first_period_ended():
+    summary = history_summary.HistorySummary(began_at=10, horizon=20)
+    assert summary.may_have_deleted(7, 9)
+    assert not summary.may_have_deleted(7, 10)

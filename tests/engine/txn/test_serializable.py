@@ -210,6 +210,17 @@ def test_a_node_that_joined_meanwhile_reaches_the_same_verdict(make_database: Ma
     assert repr(verdicts[0]) == repr(verdicts[1])
 
 
+@pytest.mark.parametrize("read", [read_tag, read_tag_n])
+def test_a_deleted_row_that_was_not_read_is_no_conflict(db: Database, write: Write, read: Reader) -> None:
+    txn = db.begin(isolation=SERIALIZABLE)
+    read(db, txn)
+    writing(txn).insert(db.tables["log"], ("x",))
+    writing(txn).end_statement()
+    write(db, "t", delete=(3,))
+    txn.commit()
+    assert list(db.begin().rows(db.tables["log"])) == [("x",)]
+
+
 def test_what_only_reads_needs_no_check(db: Database, write: Write) -> None:
     txn = db.begin(isolation=SERIALIZABLE)
     read_rows(db, txn)
@@ -313,12 +324,22 @@ def test_local_rows_that_a_pending_commit_has_read_stay(make_database: Make) -> 
     node.abort_prepared(pending(node, "d", "note", 3))
 
 
-def test_a_pending_commit_has_not_read_what_another_pending_one_changes(make_database: Make) -> None:
-    node = make_database(DDL)
+@pytest.mark.parametrize(
+    "read",
+    [
+        lambda txn, d: txn.rows(d),
+        lambda txn, d: txn.get(d, 1),
+        lambda txn, d: txn.seek(d.indexes["d_tag"], "x"),
+        lambda txn, d: list(txn.range(d, 0, 2)),
+    ],
+    ids=["table", "key", "value", "range"],
+)
+def test_a_pending_commit_has_not_read_what_another_pending_one_changes(make_database: Make, read: Any) -> None:
+    node = make_database(DDL + "create index d_tag on d (tag);")
     node.enter_cluster(0, 1)
     first = pending(node, "note", "d", 1)
     txn = node.begin(isolation=SERIALIZABLE)
-    txn.rows(node.tables["d"])
+    read(txn, node.tables["d"])
     writing(txn).insert(node.tables["log"], ("2",))
     writing(txn).end_statement()
     with pytest.raises(ConflictError, match="not known yet"):
