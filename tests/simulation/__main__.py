@@ -20,6 +20,7 @@ A mode can follow the seeds. Without one, soak runs every mode for each hundredt
   sick: Disks are slow, hang, fill or are damaged, and applies and links are slow. Healthy nodes must finish their
     work within a bound.
   health: The faults of other modes, with health states
+  batches: The faults of other modes, with durable nodes that batch their entries
   sequences: Ordered values beside blocks, setval and ALTER SEQUENCE, with pauses and drifting clocks
   exchange: SCATTER and GATHER, checked against a ledger of dots. 2b7 is change 7 of node 2's second incarnation.
   durable: The same with real storage, in /dev/shm if it exists

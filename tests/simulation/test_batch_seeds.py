@@ -6,10 +6,13 @@ import pytest
 
 from exdbsim import broken_disks
 from exdbsim.checks import Violation
-from exdbsim.runs import first_failure, run_seed
+from exdbsim.runs import SeedFailure, first_failure, run_kind, run_seed
+from exdbsim.sick_world import SickWorld
+from exdbsim.with_batches import WORLDS
 from exdbsim.world import World
-from exdbsql.cluster.core.batching import SMALL_BYTES
+from exdbsql.cluster.core.batching import SMALL_BYTES, Batching
 from exdbsql.cluster.core.entries import Append, AppendReply
+from exdbsql.cluster.locks.server import LockServer
 from exdbsql.cluster.replica.disk import DiskWriter
 
 
@@ -53,6 +56,28 @@ class Batches(World):
 )
 def test_batches_lose_nothing(seeds):
     assert sum(run_seed(seed, disks=True, kind=Batches).waits for seed in seeds) > 10 * len(seeds)
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("rounds", [3, pytest.param(20, marks=pytest.mark.soak)])
+def test_other_faults_with_batches(rounds):
+    assert sum(run_kind(seed, "batches").waits for seed in range(rounds * len(WORLDS))) > 100 * rounds
+
+
+def test_entries_that_wait_for_a_tick_are_found(monkeypatch):
+    def at_ticks(batching, is_urgent, advance=Batching.advance):
+        if is_urgent or batching._ticks:
+            advance(batching, is_urgent=is_urgent)
+
+    monkeypatch.setattr(Batching, "advance", at_ticks)
+    with pytest.raises(SeedFailure, match="without a batch in flight"):
+        run_kind(0, "batches")
+
+
+def test_a_direct_grant_of_a_held_lock_is_found_among_sick_nodes(monkeypatch):
+    monkeypatch.setattr(LockServer, "grant_if_free", lambda *_: True)
+    with pytest.raises(SeedFailure, match="Violation"):
+        run_kind(WORLDS.index(SickWorld), "batches")
 
 
 @pytest.mark.slow

@@ -43,6 +43,7 @@ from exdbsim.sick_world import SickWorld
 from exdbsim.site_aborts import SiteAborts
 from exdbsim.staged_exchanges import StagedDurableExchanges, StagedExchanges
 from exdbsim.star import Star
+from exdbsim.with_batches import with_batches
 from exdbsim.with_health import with_health
 from exdbsim.world import Breaker, World
 
@@ -100,6 +101,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "advisory": AdvisoryWatchWorld,
     "sick": SickWorld,
     "health": with_health,
+    "batches": with_batches,
     "partial": lambda seed, trace: PartialReplicas(seed),
     "newest": lambda seed, trace: NewestUnderFilters(seed),
     "quarantine": lambda seed, trace: Quarantining(seed),
