@@ -139,11 +139,15 @@ class ReadyLoop:
         action(*arguments)
 
     def measure_links(self) -> None:
-        """Decide whether commits may wait for each other. Called periodically."""
+        """Decide whether commits may wait for each other. Called periodically.
+
+        `is_far` governs the rounds of this node's threads. A leader's batches also share syncs, so they pay on slower
+        links too.
+        """
         if self.transport is not None:
             self.is_far = self.transport.round_trip_s() > FAR_S
             leading = self.replica.core.leading
-            may_batch = self._disk is not None and bool(leading.progress) and not self.is_far
+            may_batch = self._disk is not None and bool(leading.progress)
             leading.batching.is_enabled = may_batch and self.transport.are_peers_near()
 
     def submit_all(self, submissions: list[Submission]) -> None:

@@ -208,6 +208,7 @@ def test_a_node_without_a_disk_is_refused(tmp_path: Path) -> None:
 def test_a_leader_batches_only_while_its_followers_answer_pings_soon(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr("exdbsql.cluster.transport.link.NEAR_FOR_S", 0.3)
     monkeypatch.setattr("exdbsql.cluster.transport.link.NEAR_S", 60.0)
+    monkeypatch.setattr("exdbsql.cluster.transport.link._round_trip_s", lambda connected: 0.0005)  # a LAN
     with durable_cluster(tmp_path) as made:
         batchings = [one.node._runtime.replica.core.leading.batching for one in made.nodes.values()]
         eventually(lambda: sum(one.is_enabled for one in batchings) == 1)
