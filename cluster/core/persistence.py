@@ -1,7 +1,8 @@
 """Tracks the state that a durable node must save, and restores it at startup.
 
 1. Term, vote, entries and snapshots are saved in the same `Ready` that sends the replies depending on them. A
-   leader sends new entries before it saves them, so that its sync overlaps those of its followers.
+   leader sends new entries before it saves them, so that its sync overlaps those of its followers. Entries that wait
+   for the next batch stay unsaved over several turns (batching.py).
 2. A recovering node saves nothing, so a crash restarts its recovery (R6). It saves everything when recovery ends.
 3. The commit index and the hash of outcomes are included in each save, and saved alone shortly after the last one. A
    restarted node can then show its rows without other nodes. Safety does not depend on this.

@@ -343,7 +343,7 @@ class Core:
         """An index that covers all that any node has applied, if this node holds a lease or is a confirmed leader."""
         if self.role == LEADER:
             return max(self.commit, self.leading.exposed)
-        if self.config.durable and self.holds_what_it_promised:  # no entry commits before this node has saved it
+        if self.config.durable and self.holds_what_it_promised:  # commits wait for a lease holder's save
             return min(self.log.last_index, max(self.commit, self.persistence.highest_saved))
         return self.log.last_index
 

@@ -175,7 +175,10 @@ class LockService:
             self._upstream.flush()
 
     def send_requests(self) -> None:
-        """The part of `flush` that sends the client's messages to another node. It does not use the log."""
+        """The part of `flush` that sends the client's messages to another node. It does not use the log.
+
+        They may overtake the replica's messages, because they name the proposals and positions that they depend on.
+        """
         if self._upstream is not None and self._upstream.is_due:
             self._upstream.flush()
 

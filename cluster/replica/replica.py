@@ -171,7 +171,7 @@ class Replica:
             applier.passed = []
         if applies_first and core.applied > applied and core.persistence.lacks_only_entries():
             outcomes, applier.outcomes, self.has_ready = applier.outcomes, [], True
-            return Ready(None, None, False, [], outcomes, [])  # the replies wait for the save
+            return Ready(None, None, False, [], outcomes, [])  # all messages wait for the save
         save = None
         if self.config.durable:
             awaits_batch = core.role == LEADER and core.persistence.awaits_batch()

@@ -2,6 +2,9 @@
 
 A sync of overwritten bytes is cheaper than one of appended bytes, because the file system has no new length or blocks
 to record. ``fallocate`` does not have this effect. Padding is not zero, because lost data often reads as zeros.
+
+A disk that drops the last synced writes leaves padding, as it would leave a shorter file. Only the synced position in
+the lock file can reveal either.
 """
 
 import os
