@@ -624,7 +624,7 @@ class LogReader(WriteAheadLog):
         raise self._damaged(path, what)
 
     def _on_tail(self, path: Path, length: int) -> None:
-        if not length or unpadded_size(path) > length:
+        if not length or (unpadded_size(path) > length and not _was_completed(path, length)):
             self.warnings.append(f"{path}: the last write, at byte {length}, is incomplete; recovery would discard it")
 
     def _newest_checkpoint(self) -> Path:
@@ -853,16 +853,21 @@ def _is_whole(frame: bytes, record: bytes | memoryview) -> bool:
     return _CHECKSUM.pack(zlib.crc32(record, zlib.crc32(frame[: _FRAME.size]))) == frame[_FRAME.size :]
 
 
+def _was_completed(path: Path, place: int) -> bool:
+    """Whether a running database has written a whole record at `place` since a reader found none there."""
+    with path.open("rb") as file:
+        file.seek(place)
+        length = _length_of(frame := file.read(_AHEAD))
+        return 0 <= length <= path.stat().st_size - place and _is_whole(frame, file.read(length))
+
+
 def _was_synced(path: Path, place: int) -> bool:
     """Whether what began at `place` of a segment had been on the disk, as whole records behind it can tell."""
     with path.open("rb") as file:
         file.seek(place)
         rest = file.read()
-    with path.open("rb") as file:  # again, because a writer can overtake a reader within the padding
-        file.seek(place)
-        length = _length_of(frame := file.read(_AHEAD))
-        if 0 <= length <= len(rest) and _is_whole(frame, file.read(length)):
-            return False  # a running database has completed the record since it was read
+    if _was_completed(path, place):  # after `rest` is read, because a writer can overtake a reader within the padding
+        return False
     found = rest.find(_MARK, 1)
     while found >= 0:
         frame, behind = rest[found : found + _AHEAD], found + _AHEAD

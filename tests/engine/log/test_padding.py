@@ -138,6 +138,7 @@ def test_a_writer_may_overtake_a_reader(log):
     assert [next(records), next(records)] == [FIRST, b"a"]
     commit(log, b"b", b"c")
     assert list(records) in ([], [b"b", b"c"])
+    assert not reader.warnings
 
 
 def test_each_changed_bit_of_the_last_record_is_corrected(log):
