@@ -45,8 +45,7 @@ LINGER_S: Final = 0.3
 """For how long a polled connection that is closed waits for the other end to close too, in s: TCP repeats what was lost after 0.2."""
 
 NEAR_S: Final = 0.001
-NEAR_FOR_S: Final = 60.0
-"""A peer that answers a ping within `NEAR_S` counts as near for so long. A busy peer answers only few that soon."""
+"""One ping that is answered so soon makes a connection near for good, because a saturated peer answers all late."""
 
 _MIN_RTT: Final = struct.Struct("=148xI")
 """tcpi_min_rtt, in µs, within Linux's struct tcp_info (include/uapi/linux/tcp.h)."""
@@ -156,7 +155,8 @@ class Link(asyncio.Protocol):
         self.node_id = -1
         self.incarnation = 0
         self.channel = ""
-        self.last_heard = self.last_pinged = self._near_until = 0.0
+        self.last_heard = self.last_pinged = 0.0
+        self._is_near = False
         self.last_pong = 0
         self.deciding = False
         self.problem: Exception | None = None
@@ -221,11 +221,10 @@ class Link(asyncio.Protocol):
 
     def is_near(self) -> bool:
         """Whether the peer is near. Calls send the pings that measure it, because TCP cannot see beyond a proxy."""
-        left_s = self._near_until - monotonic()
-        if left_s < 0.8 * NEAR_FOR_S and self.last_pong == self._pings:
+        if not self._is_near and self.last_pong == self._pings:
             self.ping()
             self.flush()
-        return left_s > 0
+        return self._is_near
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
@@ -320,7 +319,7 @@ class Link(asyncio.Protocol):
                     if len(frame) > 1 and type(frame[1]) is int:
                         self.last_pong = frame[1]
                         if self.last_pong == self._pings and self.last_heard < self.last_pinged + NEAR_S:
-                            self._near_until = self.last_heard + NEAR_FOR_S
+                            self._is_near = True
                 else:
                     self._owner.frame_received(self, frame)
         except ProtocolError as error:

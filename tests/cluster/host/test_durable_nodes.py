@@ -205,12 +205,13 @@ def test_a_node_without_a_disk_is_refused(tmp_path: Path) -> None:
         assert "disk: False" in str(made.nodes[2].error.detail) + str(made.nodes[2].error)
 
 
-def test_a_leader_batches_only_while_its_followers_answer_pings_soon(tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr("exdbsql.cluster.transport.link.NEAR_FOR_S", 0.3)
-    monkeypatch.setattr("exdbsql.cluster.transport.link.NEAR_S", 60.0)
+def test_a_leader_batches_once_its_followers_have_answered_a_ping_soon(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr("exdbsql.cluster.transport.link.NEAR_S", 0.0)
     monkeypatch.setattr("exdbsql.cluster.transport.link._round_trip_s", lambda connected: 0.0005)  # a LAN
     with durable_cluster(tmp_path) as made:
-        batchings = [one.node._runtime.replica.core.leading.batching for one in made.nodes.values()]
+        loops = [one.node._runtime.ready_loop for one in made.nodes.values()]
+        batchings = [one.replica.core.leading.batching for one in loops]
+        eventually(lambda: any(all(link.last_pong > 2 for link in one.transport._hub_links()) for one in loops))
+        assert not any(one.is_enabled for one in batchings)
+        monkeypatch.setattr("exdbsql.cluster.transport.link.NEAR_S", 60.0)
         eventually(lambda: sum(one.is_enabled for one in batchings) == 1)
-        monkeypatch.setattr("exdbsql.cluster.transport.link.NEAR_S", 0.0)
-        eventually(lambda: not any(one.is_enabled for one in batchings))
