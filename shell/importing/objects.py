@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from itertools import takewhile
 from typing import Final, NamedTuple
 
+from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.lexer.tokens import Token, scan
 from exdbsql.shell.importing.steps import Definition, Name
 from exdbsql.shell.importing.translation.names import qualified
@@ -36,6 +37,12 @@ def created_object(definition: Definition) -> SchemaObject | None:
     kind = "materialized view" if tokens[at - 1].is_word("materialized") else tokens[at].value
     name, rest = read_name(tokens[at + 1 :], definition.schema)
     return SchemaObject(kind, name, " ".join(_signature(definition.sql, rest)) if kind in _ROUTINES else "")
+
+
+def refreshed_view(definition: Definition) -> Name | None:
+    """Returns the materialized view that the statement refreshes."""
+    is_refresh = first_keywords(definition.sql, 1) == ("REFRESH",)
+    return read_name(list(scan(definition.sql))[3:], definition.schema)[0] if is_refresh else None
 
 
 def read_name(tokens: Sequence[Token], schema: str | None) -> tuple[Name, Sequence[Token]]:

@@ -11,9 +11,9 @@ from exdbsql.schema.errors import DataError
 from exdbsql.shell.importing.loading import data_only, existing
 from exdbsql.shell.importing.loading.sequences import advance_sequences, positions
 from exdbsql.shell.importing.loading.target import Target
-from exdbsql.shell.importing.objects import created_object
+from exdbsql.shell.importing.objects import created_object, refreshed_view
 from exdbsql.shell.importing.steps import Definition, Name, Omission, Plan, Step, Table, Writes
-from exdbsql.shell.importing.translation.names import qualified
+from exdbsql.shell.importing.translation.names import literal, qualified
 from exdbsql.shell.render.progress import progress_bar
 
 IfExists = Literal["refuse", "replace", "append"]
@@ -95,6 +95,8 @@ def _fill(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
         with data_only.in_key_order(target, steps) as ordered:
             rows = _run(target, ordered, {name: target.count(name) for name in names})
     advance_sequences(target, plan, steps)
+    views = [qualified(view) for view in map(refreshed_view, definitions(plan)) if view and target.oid(view)]
+    _run(target, [Definition(f"refresh of {view}", f"REFRESH MATERIALIZED VIEW {view}") for view in views], {})
     return rows
 
 
@@ -106,7 +108,12 @@ def _run(target: Target, steps: Sequence[Step], rows_before: dict[Name, int]) ->
     rows: Counter[Name] = Counter()
     with progress_bar("import", unit=" steps") as report:
         for done, step in enumerate(steps, 1):
-            if isinstance(step, Definition):
+            if isinstance(step, Definition) and refreshed_view(step):
+                zone = target.value("SHOW TimeZone")
+                target.query("RESET TimeZone")  # the view gets the rows that a later refresh would give it
+                target.define(step)
+                target.query(f"SET TimeZone = {literal(zone)}")
+            elif isinstance(step, Definition):
                 target.define(step)
             elif isinstance(step, Table):
                 rows[step.name] += target.copy(step) if step.name in rows_before else target.copy_into_new(step)

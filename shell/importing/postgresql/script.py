@@ -29,6 +29,8 @@ _SETVAL: Final = re.compile(r"'((?:[^']|'')+)', *(-?\d+)(?:, *(true|false|'[tf]'
 _SUBJECT_LENGTH: Final = 100
 _VERSION_7: Final = re.compile(r"-- (?:Data for )?TOC [eE]ntry (?:ID )?\d+ \(OID ")
 _TRIGGER_SWITCH: Final = re.compile(r'(?:CREATE TEMP TABLE|DROP TABLE) "tr"|INSERT INTO "tr" SELECT|UPDATE \S*pg_class')
+_DATABASE_LABEL: Final = re.compile(r'COMMENT ON DATABASE |ALTER DATABASE (?:\w+|(?:"[^"]*")+) OWNER TO ')
+_DATABASE_GRANT: Final = re.compile(r"(?:GRANT|REVOKE) [A-Z, ]+ ON DATABASE ")
 _PLPGSQL: Final = re.compile(r"CREATE (?:OR REPLACE |TRUSTED )*PROCEDURAL LANGUAGE '?plpgsql\b")
 
 
@@ -112,7 +114,8 @@ class _Reader:
             self._omissions.append(Omission("owners and grants", "\\connect does not change the role"))
         elif command in ("\\c", "\\connect") and self._relations:
             raise DataError(f"{self._place}: the dump has more than one database", hint="Dump each with pg_dump.")
-        if command not in ("\\c", "\\connect", "\\restrict", "\\unrestrict"):
+        precedes_connect = text.split() == ["\\encoding", "SQL_ASCII"]
+        if command not in ("\\c", "\\connect", "\\restrict", "\\unrestrict") and not precedes_connect:
             self._omit(text, "an import runs no backslash commands")
 
     def _statement(self, sql: str) -> None:
@@ -125,6 +128,10 @@ class _Reader:
                 pass
             case _ if _PLPGSQL.match(sql) or (self._lines.is_version_7 and _TRIGGER_SWITCH.match(sql)):
                 pass
+            case _ if _DATABASE_LABEL.match(sql):
+                pass
+            case _ if _DATABASE_GRANT.match(sql):
+                self._omit(sql, "an import changes only the contents of the database")
             case ("CREATE" | "ALTER", "DATABASE" | "ROLE" | "USER" | "GROUP" | "SYSTEM" | "CLUSTER", *_):
                 self._omit(sql, "an import changes only the contents of the database")
             case ("CREATE" | "ALTER" | "COMMENT" | "GRANT" | "REVOKE" | "REFRESH", *_):

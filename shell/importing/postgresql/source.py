@@ -15,11 +15,13 @@ from exdbsql.schema.errors import InterfaceError, OperationalError
 from exdbsql.shell.importing.postgresql.script import read_script
 from exdbsql.shell.importing.steps import Options, Plan
 
+_FLAGS = ("--no-tablespaces", "--create")  # only --create writes the database's settings, which the report lists
+
 
 @contextmanager
 def open_source(path: Path, options: Options) -> Iterator[Plan]:
     """Opens a dump in any format of pg_dump."""
-    restore = ["pg_restore", "--no-tablespaces", "--file=-", str(path.absolute())]
+    restore = ["pg_restore", *_FLAGS, "--file=-", str(path.absolute())]
     with TemporaryFile() as spool:
         with _output(restore, {}) if _is_archive(path) else path.open(encoding="utf-8") as lines:
             plan = read_script(lines, str(path), spool, options.encoding)
@@ -30,7 +32,7 @@ def open_source(path: Path, options: Options) -> Iterator[Plan]:
 def open_server(url: str, options: Options) -> Iterator[Plan]:
     """Dumps a running database. The dump is complete before the target changes."""
     address, password = split_password(url)
-    dump = ["pg_dump", "--no-tablespaces", f"--dbname={address}", *([] if options.encoding else ["--encoding=UTF8"])]
+    dump = ["pg_dump", *_FLAGS, f"--dbname={address}", *([] if options.encoding else ["--encoding=UTF8"])]
     with TemporaryFile() as spool:
         with _output(dump, {"PGPASSWORD": password} if password else {}) as lines:
             plan = read_script(lines, "the output of pg_dump", spool, options.encoding)

@@ -7,6 +7,7 @@ import shutil
 import subprocess
 from contextlib import closing
 from pathlib import Path
+from urllib.parse import quote, urlencode
 
 import psycopg
 import pytest
@@ -312,3 +313,44 @@ def test_random_rows_survive_pg_dump(standard, flag):
     dump.check_returncode()
     command("d", "db")
     assert query(f"SELECT * FROM {table} ORDER BY n") == rows
+
+
+def test_views_are_refreshed_in_order():
+    script = f"""{TABLE}CREATE MATERIALIZED VIEW z AS SELECT sum(n) FROM t WITH NO DATA;
+        CREATE MATERIALIZED VIEW "A" AS TABLE z WITH NO DATA; CREATE MATERIALIZED VIEW empty AS TABLE t WITH NO DATA;
+        {ROWS}REFRESH MATERIALIZED VIEW z; REFRESH MATERIALIZED VIEW public."A";"""
+    run(script, "--strict")
+    assert query('TABLE "A"') == [(30,)]
+    run(script.replace("\t20", "\t30") + "REFRESH MATERIALIZED VIEW absent;", "--data-only", "--replace", "--strict")
+    assert query('TABLE "A"') == [(40,)]
+    assert query("SELECT matviewname FROM pg_matviews WHERE NOT ispopulated") == [("empty",)]
+
+
+def test_a_refresh_uses_the_zone_of_the_target(exdbsql_url):
+    view = "CREATE MATERIALIZED VIEW m AS SELECT to_char(to_timestamp(0), 'HH24') WITH NO DATA;"
+    later = "CREATE TABLE later AS SELECT current_setting('TimeZone');"
+    with psycopg.connect(exdbsql_url, autocommit=True) as target:
+        target.execute(f"""ALTER DATABASE "{target.info.dbname}" SET timezone = 'Asia/Tokyo'""")
+        command("-", exdbsql_url, stdin=f"{HEAD}{TABLE}{view}REFRESH MATERIALIZED VIEW m;{later}{END}")
+        assert target.execute("SELECT * FROM m, later").fetchall() == [("09", "UTC")]
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not (os.environ.get("EXDBSQL_POSTGRESQL") and shutil.which("pg_dump")), reason="needs PostgreSQL")
+def test_the_settings_of_the_source_database_are_reported():
+    server, name = os.environ["EXDBSQL_POSTGRESQL"], f"settings {os.getpid()}"
+    url = "postgresql://?" + urlencode(psycopg.conninfo.conninfo_to_dict(server, dbname=name), quote_via=quote)
+    with psycopg.connect(server, autocommit=True) as admin:
+        admin.execute(f'CREATE DATABASE "{name}"')
+        try:
+            admin.execute(f"""COMMENT ON DATABASE "{name}" IS 'shop'""")
+            command(url, "db", "--strict")
+            with psycopg.connect(url) as source:
+                source.execute(f"""{TABLE}ALTER DATABASE "{name}" SET timezone = 'Asia/Tokyo'""")
+                source.execute(f'REVOKE ALL ON DATABASE "{name}" FROM PUBLIC')
+            subprocess.run(["pg_dump", "--format=custom", "-f", "d", url], check=True)
+            for output in (command(url, "db"), command("d", "db", "--replace")):
+                assert f'ALTER DATABASE "{name}" SET "TimeZone"' in output
+                assert "FROM PUBLIC: an import changes only the contents" in output
+        finally:
+            admin.execute(f'DROP DATABASE "{name}"')
