@@ -544,8 +544,16 @@ def _key_of(location: tuple[str | int, ...]) -> str:
 
 
 def _did_you_mean(location: tuple[str | int, ...]) -> str:
+    homes = [_heading(section) for section in _SECTIONS if location[-1] in _keys_of(section)]
+    if homes:
+        return f"; it belongs {' or '.join(homes)}"
     close = difflib.get_close_matches(str(location[-1]), _keys_of(location[:-1]), n=1)
     return f"; did you mean {close[0]}?" if close else ""
+
+
+def _heading(section: tuple[str, ...]) -> str:
+    depth = 2 if issubclass(_SECTIONS[section], _TablesSection | NodeSection) else 1
+    return f"in {'[' * depth}{'.'.join(section)}{']' * depth}" if section else "at the top level"
 
 
 _SECTIONS: dict[tuple[str, ...], type[_Section]] = {

@@ -125,3 +125,10 @@ def test_a_file_that_cannot_be_read_is_named(tmp_path: Path, text: str | None, w
     with pytest.raises(InterfaceError, match=why) as caught:
         load_config(path)
     assert str(caught.value).startswith(f"{path}: ")
+
+
+def test_a_misplaced_key_is_named_with_its_section() -> None:
+    assert wrong(auth="password") == "n.toml: auth: unknown key; it belongs in [sql]"
+    assert wrong(log={"listen": "a:1"}).endswith("it belongs in [sql] or in [http] or in [cluster]")
+    assert wrong(sql={"cascade": True}).endswith("it belongs in [[evict]]")
+    assert wrong(sql={"archive": {}}).endswith("it belongs at the top level")
