@@ -24,6 +24,7 @@ from exdbsql.common.address import Address
 from exdbsql.daemon.certificates import Authority, expiry_of, new_key
 from exdbsql.daemon.generated_files import create_files, replace_file
 from exdbsql.daemon.initialize import InitPlan
+from exdbsql.daemon.new_node import with_settings_of
 from exdbsql.daemon.ports import LOOPBACK
 from exdbsql.daemon.site_roles import ADMIT_SCRIPT, GROUP, SAMPLE_GRANTS, SAMPLE_POLICIES, admit_script
 from exdbsql.daemon.site_schedules import SAMPLE_SCHEMA, hub_schedules, read_schedules, sample_schedules
@@ -249,7 +250,7 @@ def add_host(
 ) -> Path:
     """Write and return the folder of a new node, which gets the next id.
 
-    A site gets the schedules in the file `schedules`, or else those of the deployment.
+    A voter gets the last voter's settings. A site gets only the file `schedules`, or else the deployment's schedules.
     Raises InterfaceError or OSError. The manifest changes last, so a failed call can be repeated.
     """
     manifest, authority = open_deployment(folder)
@@ -262,7 +263,9 @@ def add_host(
         shared[_SCHEDULES] = read_schedules(schedules or folder / _SCHEDULES, manifest.voters)
     elif (folder / _SCHEDULES).exists():
         shared[_SCHEDULES] = read_schedules(folder / _SCHEDULES, manifest.voters)
-    files = _host_files(manifest, host, authority, shared, days)
+    voters = [folder / manifest.hosts[voter] / "node.toml" for voter in manifest.voters]
+    model = None if is_site else next(filter(Path.exists, reversed(voters[:-1])), None)
+    files = _host_files(manifest, host, authority, shared, days, model)
     config = f"{host}/node.toml"
     if (folder / config).is_file() and read_text(folder / config).partition("\n")[0] == files[config].partition("\n")[
         0
@@ -270,7 +273,7 @@ def add_host(
         for name, text in files.items():  # an interrupted call wrote them for the same host and id
             replace_file(folder / name, text)
     else:
-        create_files(folder, files)
+        create_files(folder, files, model.stat().st_mode & 0o666 if model else 0o666)  # a setting can be a secret
     replace_file(folder / MANIFEST, manifest.text())
     return folder / host
 
@@ -302,9 +305,11 @@ def renew(folder: Path, host: str | None, alt_names: Sequence[str], days: int) -
 
 
 def _host_files(
-    manifest: Manifest, host: str, authority: Authority, shared: Mapping[str, str], days: int
+    manifest: Manifest, host: str, authority: Authority, shared: Mapping[str, str], days: int, model: Path | None = None
 ) -> dict[str, str]:
     config = _config_text(manifest, host)
+    if model is not None:
+        config = with_settings_of(model, config, is_local=manifest.is_local)
     if manifest.sites:
         schedules = shared.get(_SCHEDULES, "")
         if host not in manifest.sites:

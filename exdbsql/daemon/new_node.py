@@ -1,4 +1,4 @@
-"""``exdbsql add-node`` for a cluster on one machine: writes the next ``nodeN.toml``.
+"""``exdbsql add-node``: the next ``nodeN.toml`` of a cluster on one machine, or the settings of a new host.
 
 The new file is a copy of the last node's settings, so it includes the operator's edits. Scheduled exchanges are left
 out, because they describe one node's role. No other file changes: the members store the new address when the node joins.
@@ -25,6 +25,13 @@ _HEADER: Final = """\
 # Node {node_id}, with the settings of {model}. Start it with:  exdbsql serve -c node{node_id}.toml
 # Paths are relative to this file. An unknown key is an error.
 """
+_HOST_KEYS: Final = {  # a host's addresses, and the files in its folder
+    "database": ("schema",),
+    "sql": ("listen", "admin_password_file", "ssl_cert_file", "ssl_key_file"),
+    "http": ("listen", "allowed_hosts"),
+    "cluster": ("nodeId", "nodes", "listen", "secret_file", "fallback_secret_file"),
+    "cluster.nwparams.ssl_params": ("cert_file_pem", "pkey_file_pem", "ca_file"),
+}
 
 
 def add_local_node(folder: Path) -> Path:
@@ -51,7 +58,7 @@ def add_local_node(folder: Path) -> Path:
         raise _refused(f"{model.path} uses a Unix socket, and add-node needs TCP addresses")
     step = _free_step(_ports(model), {port for config in configs for port in _ports(config)})
 
-    values = {key: value for key, value in read_config(model.path).items() if key not in ("scatter", "gather", "evict")}
+    values = _settings(model.path)
     nodes = [*(member.model_dump() for member in members), {"addr": _shifted(own, step), "qrank": 1}]
     values["cluster"] |= {"nodeId": node_id, "nodes": nodes}
     for section, address in _listeners(model):
@@ -67,6 +74,29 @@ def add_local_node(folder: Path) -> Path:
     check_config(tomllib.loads(text), folder / name)
     mode = stat.S_IMODE(model.path.stat().st_mode)  # the settings may include a secret
     return create_files(folder, {name: text}, mode)[0]
+
+
+def with_settings_of(model: Path, generated: str, *, is_local: bool) -> str:
+    """A host's generated configuration with the settings of the file `model`. Raises InterfaceError."""
+    values, own = _settings(model), tomllib.loads(generated)
+    check_config(values, model)
+    host_keys = _HOST_KEYS | ({"database": ("schema", "state_dir", "memory")} if is_local else {})
+    for section, keys in host_keys.items():
+        copied, fresh = values, own
+        for part in section.split("."):
+            copied, fresh = copied.get(part, {}), fresh.get(part, {})
+        for key in keys:
+            if key in fresh:
+                copied[key] = fresh[key]
+            else:
+                copied.pop(key, None)
+    if "http" not in own:  # the deployment has no port for it
+        values.pop("http", None)
+    return generated if values == own else generated.partition("\n[")[0] + "".join(_toml_lines(values))
+
+
+def _settings(path: Path) -> dict[str, Any]:
+    return {key: value for key, value in read_config(path).items() if key not in ("scatter", "gather", "evict")}
 
 
 def _listeners(config: NodeConfig) -> list[tuple[str, str]]:

@@ -100,3 +100,26 @@ def test_the_node_joins_and_the_others_restart_without_edits(tmp_path, options):
 def members(cluster, node):
     with cluster.connect(node) as connection:
         return [int(row[0]) for row in connection.execute("SHOW QUORUM").fetchall()[:-1]]
+
+
+@pytest.mark.parametrize("options", [[], ["--confined"]])
+def test_a_host_gets_the_last_voters_settings_and_a_site_gets_none(tmp_path, options):
+    plain, edited = tmp_path / "plain", tmp_path / "edited"
+    for folder in (plain, edited):
+        command("init", folder, "--hosts", "127.0.0.1,127.0.0.2", "--sites", "north", "--http-port", 8000, *options)
+    model = edited / "127.0.0.2" / "node.toml"
+    text = model.read_text().replace("\n[sql]", '\n[sql]\nadmin_password = "x"').replace("node.key", "2.key")
+    model.write_text(text + "[archive]\n")
+    assert "archive.url: missing" in command("add-node", edited, "--host", "127.0.0.4", code=1)
+    model.write_text(text + '[archive]\nurl = "../archive"\n[[gather]]\nnodes = [2]\n')
+    model.chmod(0o600)
+    for folder in (plain, edited):
+        command("add-node", folder, "--host", "127.0.0.4")
+        command("init", folder, "--add-site", "south")
+    expected = read_config(plain / "127.0.0.4" / "node.toml") | {"archive": {"url": "../archive"}}
+    expected["sql"]["admin_password"] = "x"
+    new = edited / "127.0.0.4" / "node.toml"
+    assert read_config(new) == expected
+    assert "127.0.0.2" not in str([expected["sql"], expected["http"], expected["cluster"]["listen"]])
+    assert (load_config(new).cluster.nodeId, stat.S_IMODE(new.stat().st_mode)) == (3, 0o600)
+    assert (edited / "south" / "node.toml").read_text() == (plain / "south" / "node.toml").read_text()
