@@ -54,6 +54,7 @@ class ShellOptions:
     tuples_only: bool = False
     variables: tuple[str, ...] = ()
     extra_commands: tuple[Command, ...] = ()
+    database: str | None = None  # in a folder
 
 
 def run_shell(options: ShellOptions) -> int:
@@ -62,13 +63,13 @@ def run_shell(options: ShellOptions) -> int:
     typed = people and not options.commands and not options.files
     output = Output(sys.stdout, sys.stderr, paging=people)
 
-    def make_link(target: str | None) -> Link:
-        made = link_to(target, read_only=options.read_only)
+    def make_link(target: str | None, database: str | None = None) -> Link:
+        made = link_to(target, read_only=options.read_only, database=database)
         made.tell = output.complain
         return made
 
     try:
-        link = make_link(options.target)
+        link = make_link(options.target, options.database)
         link.open()
     except (CannotConnectError, Error) as error:
         output.complain(f"exdbsql: {_first_words(error, options.target or '')}")

@@ -155,7 +155,7 @@ def _serve_node(config: Path, *, until_eof: bool = False) -> None:
     or_exit(lambda: run_node(load_config(config), until_eof=until_eof))
 
 
-@main.command(cls=ConnectingCommand)
+@main.command(cls=ConnectingCommand, folder_database=True)
 @click.argument("target", required=False)
 @click.option(
     "-c", "--command", "commands", multiple=True, metavar="SQL", help="Run SQL or a \\command and exit; repeatable."
@@ -190,6 +190,7 @@ def shell(
     tuples_only: bool,
     variables: tuple[str, ...],
     readonly: bool,
+    database: str | None = None,
 ) -> None:
     """Open a SQL shell on TARGET.
 
@@ -208,6 +209,7 @@ def shell(
             raise click.BadParameter(f'"{variable}" is not of the form NAME=VALUE', param_hint="--set")
     options = ShellOptions(
         target=target,
+        database=database,
         commands=commands,
         files=files,
         stop_on_error=on_error == "stop",

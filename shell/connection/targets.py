@@ -15,6 +15,7 @@ import os
 import sys
 import warnings
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import replace
 from urllib.parse import quote, urlencode
 
@@ -38,17 +39,17 @@ MEMORY = "memory"
 _READ_ONLY = "SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY"
 
 
-def link_to(target: str | None, *, read_only: bool = False) -> Link:
-    """A link to the target, not yet open.
+def link_to(target: str | None, *, read_only: bool = False, database: str | None = None) -> Link:
+    """A link to the target, not yet open. `database` chooses among those of a folder.
 
     Raises:
         InterfaceError: the target is no address; says what one looks like.
     """
     if target is None or target == MEMORY:
         return Link(MEMORY, lambda: _connect(None, read_only), embedded=True)
-    if _is_path(target):
+    if is_path(target):
         refuse_url("TARGET", target)
-        return Link(target, lambda: _connect(target, read_only), embedded=True)
+        return Link(target, lambda: _prepared(connect_to(target, database), read_only), embedded=True)
     if is_remote_target(target):
         parsed = parse_target(target)
         return _remote_link(str(parsed), parsed.url, read_only)
@@ -62,7 +63,7 @@ def server_url(target: str | None, host: str | None, port: str | None, user: str
         target, database = database, None
     elif host and target and not is_remote_target(target):
         target, database = None, database or target
-    if target is not None and (target == MEMORY or _is_path(target) or target.startswith("exdb:///")):
+    if target is not None and (target == MEMORY or is_path(target) or target.startswith("exdb:///")):
         raise InterfaceError(f"--host, --port, --username and --dbname apply only to a server, not to {target}")
     if target is None:
         query = {"host": host, "port": port or os.environ.get("PGPORT") or DEFAULT_SQL_PORT}
@@ -83,13 +84,7 @@ def link_to_database(current: Link, name: str, *, read_only: bool) -> Link:
     if parts.netloc:
         url = parts._replace(path="/" + quote(name, safe="")).geturl()
         return _remote_link(str(parse_target(url)), url, read_only)
-
-    def connect() -> Connection:
-        if not hasattr(session, "open_sibling"):
-            raise InterfaceError("this connection cannot change its database", sqlstate="08003")
-        return _prepared(exdbsql.Connection(session.open_sibling(name)), read_only)
-
-    return Link(current.target, connect, embedded=True)
+    return Link(current.target, lambda: _prepared(_sibling(session, name), read_only), embedded=True)
 
 
 def second_link(current: Link) -> Link:
@@ -147,8 +142,23 @@ def read_password(text: str) -> str:
             return ""
 
 
-def _is_path(target: str) -> bool:
-    if is_remote_target(target):
+def connect_to(place: str, database: str | None) -> exdbsql.Connection:
+    """Like `exdbsql.connect`. `database` chooses among those of a folder."""
+    if database is None:
+        return exdbsql.connect(place)
+    with closing(exdbsql.connect(place)) as first:
+        return _sibling(first.session, database)
+
+
+def _sibling(session: object, name: str) -> exdbsql.Connection:
+    if not hasattr(session, "open_sibling"):
+        raise InterfaceError("this connection cannot change its database", sqlstate="08003")
+    return exdbsql.Connection(session.open_sibling(name))
+
+
+def is_path(target: str) -> bool:
+    """Whether the target names a folder."""
+    if target == MEMORY or is_remote_target(target):
         return False
     return os.sep in target or target.startswith((".", "~")) or os.path.isdir(target)
 

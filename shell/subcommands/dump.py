@@ -16,16 +16,16 @@ if TYPE_CHECKING:
     from exdbsql.backup.information import Progress
 
 
-@click.command(cls=ConnectingCommand)
+@click.command(cls=ConnectingCommand, folder_database=True)
 @click.argument("target")
 @click.option("-f", "--file", type=LocalPath(dir_okay=False), help="Write to this file.")
-def dump(target: str, file: Path | None) -> None:
+def dump(target: str, file: Path | None, database: str | None = None) -> None:
     """Write the database TARGET as a SQL script to standard output.
 
     TARGET is as for the shell, and `exdbsql shell -f` loads the script. A file is replaced once the dump is complete.
     """
-    import exdbsql
     from exdbsql.commands.copy.replaced_file import replacing
+    from exdbsql.shell.connection.targets import connect_to
     from exdbsql.shell.execution.dump import write_dump
 
     def work(progress: "Progress") -> list[str]:
@@ -35,6 +35,6 @@ def dump(target: str, file: Path | None) -> None:
         return warnings
 
     place = or_exit(lambda: locate(target), code=2)
-    with or_exit(lambda: exdbsql.connect(place), code=2) as connection:
+    with or_exit(lambda: connect_to(place, database), code=2) as connection:
         for warning in run_with_progress("dump", work):
             warn(warning)

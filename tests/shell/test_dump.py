@@ -3,9 +3,11 @@
 from contextlib import closing
 
 import pytest
+from click.testing import CliRunner
 
 import exdbsql
 import forked
+from exdbsql.shell.cli import main
 from exdbsql.shell.execution import dump
 from local_cluster import EXDBSQL
 
@@ -138,3 +140,19 @@ def test_a_failed_dump_keeps_the_earlier_file(tmp_path):
     assert forked.run([EXDBSQL, "dump", "./missing", "-f", "dump.sql"], cwd=tmp_path).returncode == 2
     assert [path.name for path in tmp_path.iterdir()] == ["dump.sql"]
     assert (tmp_path / "dump.sql").read_text() == "earlier"
+
+
+def test_dbname_chooses_a_database_of_a_folder(tmp_path):
+    def output(command, *options, code=0):
+        result = CliRunner().invoke(main, [command, str(tmp_path), *options], catch_exceptions=False)
+        assert result.exit_code == code, result.output
+        return result.output
+
+    output("shell", "-c", "CREATE DATABASE lib")
+    output("shell", "-d", "lib", "-c", "CREATE TABLE book AS SELECT 'Emma' AS title")
+    assert "25006" in output("shell", "-d", "lib", "--readonly", "-c", "DELETE FROM book", code=1)
+    assert "Emma" in output("dump", "-d", "lib")
+    assert "Emma" not in output("dump")
+    for command in ("shell", "dump"):
+        assert '"other" does not exist' in output(command, "-d", "other", code=2)
+        assert "only to a server" in output(command, "-d", "lib", "-U", "ann", code=2)
