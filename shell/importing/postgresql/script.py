@@ -62,16 +62,22 @@ class _DumpLines(Lines):
         raise DataError(f"{self.name} is incomplete: it ends inside the rows of a table")
 
 
-def read_script(lines: Iterable[str], name: str, spool: IO[bytes], encoding: str | None) -> Plan:
-    """Reads a whole script. The plan reads its data from `spool`."""
+def read_script(
+    lines: Iterable[str], name: str, spool: IO[bytes], encoding: str | None, *, is_generated: bool = False
+) -> Plan:
+    """Reads a whole script. The plan reads its data from `spool`.
+
+    `is_generated` marks a script that the import has requested. Its statements about the source's database do not run.
+    """
     try:
-        return _Reader(_DumpLines(lines, name), spool, encoding).read()
+        return _Reader(_DumpLines(lines, name), spool, encoding, is_generated).read()
     except ScriptEncodingError as error:
         raise DataError(str(error).partition("; ")[0], hint="--encoding names the encoding.") from None
 
 
 class _Reader:
-    def __init__(self, lines: _DumpLines, spool: IO[bytes], encoding: str | None) -> None:
+    def __init__(self, lines: _DumpLines, spool: IO[bytes], encoding: str | None, is_generated: bool) -> None:
+        self._is_generated = is_generated
         self._lines, self._spool, self._encoding = lines, spool, encoding
         lines.encoding = encoding or lines.encoding
         self._place = lines.name
@@ -128,9 +134,9 @@ class _Reader:
                 pass
             case _ if _PLPGSQL.match(sql) or (self._lines.is_version_7 and _TRIGGER_SWITCH.match(sql)):
                 pass
-            case _ if _DATABASE_LABEL.match(sql):
+            case _ if self._is_generated and _DATABASE_LABEL.match(sql):
                 pass
-            case _ if _DATABASE_GRANT.match(sql):
+            case _ if self._is_generated and _DATABASE_GRANT.match(sql):
                 self._omit(sql, "an import changes only the contents of the database")
             case ("CREATE" | "ALTER", "DATABASE" | "ROLE" | "USER" | "GROUP" | "SYSTEM" | "CLUSTER", *_):
                 self._omit(sql, "an import changes only the contents of the database")

@@ -21,10 +21,11 @@ _FLAGS = ("--no-tablespaces", "--create")  # only --create writes the database's
 @contextmanager
 def open_source(path: Path, options: Options) -> Iterator[Plan]:
     """Opens a dump in any format of pg_dump."""
+    is_archive = _is_archive(path)
     restore = ["pg_restore", *_FLAGS, "--file=-", str(path.absolute())]
     with TemporaryFile() as spool:
-        with _output(restore, {}) if _is_archive(path) else path.open(encoding="utf-8") as lines:
-            plan = read_script(lines, str(path), spool, options.encoding)
+        with _output(restore, {}) if is_archive else path.open(encoding="utf-8") as lines:
+            plan = read_script(lines, str(path), spool, options.encoding, is_generated=is_archive)
         yield plan
 
 
@@ -35,7 +36,7 @@ def open_server(url: str, options: Options) -> Iterator[Plan]:
     dump = ["pg_dump", *_FLAGS, f"--dbname={address}", *([] if options.encoding else ["--encoding=UTF8"])]
     with TemporaryFile() as spool:
         with _output(dump, {"PGPASSWORD": password} if password else {}) as lines:
-            plan = read_script(lines, "the output of pg_dump", spool, options.encoding)
+            plan = read_script(lines, "the output of pg_dump", spool, options.encoding, is_generated=True)
         yield plan
 
 

@@ -354,3 +354,8 @@ def test_the_settings_of_the_source_database_are_reported():
                 assert "FROM PUBLIC: an import changes only the contents" in output
         finally:
             admin.execute(f'DROP DATABASE "{name}"')
+
+
+def test_a_script_can_change_the_privileges_on_its_database():
+    run(f"{TABLE}REVOKE ALL ON DATABASE db FROM PUBLIC;", "--strict")
+    assert query("SELECT has_database_privilege('public', 'db', 'CONNECT')") == [(False,)]
