@@ -39,7 +39,7 @@ BUGS = {
 
 
 @pytest.mark.parametrize(
-    "seeds", [[2, 4, 7, 74], pytest.param(range(8, 150), marks=pytest.mark.soak)], ids=["few", "many"]
+    "seeds", [[2, 4, 7, 13, 31, 74], pytest.param(range(8, 150), marks=pytest.mark.soak)], ids=["few", "many"]
 )
 def test_seeds(seeds):
     assert counts_of("histories", seeds).keys() >= {"replayed", "continued", "consumed", "copied"}
