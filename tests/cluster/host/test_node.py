@@ -602,6 +602,8 @@ def test_an_exchange_ends_though_the_other_node_answers_into_a_broken_connection
         a.store.put("x", "a", 1)
         b.store.put("x", "b", 1)
         a.node.exchange.scatter(["x"], [1], DEADLINE_S)
+        # The announcement that follows an exchange would find the broken connection first.
+        eventually(lambda: not b.node._runtime.coordinator.peers.partners, "the announcement of the vectors")
         from_b = a.node._runtime._transport._peers[1].incoming  # type: ignore[union-attr]
         to_a = b.node._runtime._transport._peers[0].outgoing["bulk"]  # type: ignore[union-attr]
         b.node._listener.call("the test", lambda request: request.settle(to_a.transport.pause_reading()))
