@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from exdbsql.engine.history.recorder import History
 from exdbsql.engine.history.segments import Segment
-from exdbsql.engine.log.wal import io_error
+from exdbsql.engine.log.io_errors import io_error
 from exdbsql.schema.errors import ClusterError, ProtocolError
 
 PIECE_BYTES: Final = 512 << 10

@@ -7,7 +7,7 @@ from typing import IO
 from exdbsql.engine.history.recorder import History
 from exdbsql.engine.history.records import Commit, Position, read_commits
 from exdbsql.engine.history.segments import Segment
-from exdbsql.engine.log.wal import io_error
+from exdbsql.engine.log.io_errors import io_error
 from exdbsql.schema.model.delta import apply_delta, delta_from_wire
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.codec import unpack

@@ -6,9 +6,8 @@ from mmap import ACCESS_READ, mmap
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from exdbsql.engine.log import wal
 from exdbsql.engine.log.padding import unpadded_size
-from exdbsql.engine.log.wal import _AHEAD, _FRAME, _HEADER, _MARK, _end_of_damage, _record_at
+from exdbsql.engine.log.records import FRAME, HEADER, MARK, PREFIX_BYTES, end_of_damage, read_records, record_at
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
@@ -30,27 +29,27 @@ class Stretch(NamedTuple):
 def verify_file(path: Path, format_version: int, size: int, step_bytes: int) -> Generator[int, None, None]:
     """Check the first `size` bytes of a file in steps, each of which yields its bytes. Damage raises XX001."""
     done = end = 0
-    for record, end in wal._records(path, format_version):
+    for record, end in read_records(path, format_version):
         if record is None or end >= size:
             break
         if end - done >= step_bytes:
             yield end - done
             done = end
-    if max(end, _HEADER.size) < size:
+    if max(end, HEADER.size) < size:
         raise OperationalError(f"{path} is damaged at byte {end}", sqlstate=DATA_CORRUPTED)
 
 
 def stretches(path: Path, *, is_last_segment: bool = False) -> Iterator[Stretch]:
     """Yield all that follows the header of a file, except the padding of the last segment."""
     size = unpadded_size(path) if is_last_segment else path.stat().st_size
-    if size <= (start := _HEADER.size):
+    if size <= (start := HEADER.size):
         return
     with path.open("rb") as file, mmap(file.fileno(), 0, access=ACCESS_READ) as data:
         while start < size:
-            if (record := _record_at(data, start)) is not None:
-                found = Stretch(start, start + _AHEAD + len(record), record)
+            if (record := record_at(data, start)) is not None:
+                found = Stretch(start, start + PREFIX_BYTES + len(record), record)
             else:
-                end = _end_of_damage(data, start, size)
+                end = end_of_damage(data, start, size)
                 record = _corrected(data, start, end)
                 if record is None and end > size:
                     record = _corrected(data, start, end := size)
@@ -64,11 +63,11 @@ def _corrected(file: mmap, start: int, end: int) -> bytes | None:
 
     The CRC is linear, so its difference is the CRC of the change alone. Running it backwards finds the place.
     """
-    if not _AHEAD < end - start <= _CANDIDATES // 8:
+    if not PREFIX_BYTES < end - start <= _CANDIDATES // 8:
         return None
     framed = bytearray(file[start:end])
-    data = framed[: _FRAME.size] + framed[_AHEAD:]
-    difference = zlib.crc32(data) ^ int.from_bytes(framed[_FRAME.size : _AHEAD])
+    data = framed[: FRAME.size] + framed[PREFIX_BYTES:]
+    difference = zlib.crc32(data) ^ int.from_bytes(framed[FRAME.size : PREFIX_BYTES])
     if difference.to_bytes(4).count(0) < 3:  # otherwise the checksum itself has changed
         for at in reversed(range(len(data))):
             byte = _BYTE_BY_TOP[difference >> 24]
@@ -78,4 +77,4 @@ def _corrected(file: mmap, start: int, end: int) -> bytes | None:
                 break
         else:
             return None
-    return bytes(data[_FRAME.size :]) if _FRAME.unpack_from(data)[:2] == (_MARK, len(data) - _FRAME.size) else None
+    return bytes(data[FRAME.size :]) if FRAME.unpack_from(data)[:2] == (MARK, len(data) - FRAME.size) else None

@@ -28,7 +28,7 @@ Rules:
 6. The last segment may end in padding, which later records overwrite. Padding anywhere else falls under rule 2. Recovery
    cuts off all that follows the last record and syncs, so no part of a discarded write can follow a new record.
 
-:mod:`exdbsql.engine.log.redo` defines the contents of the records.
+:mod:`exdbsql.engine.log.records` frames the records, and :mod:`exdbsql.engine.log.redo` defines their contents.
 """
 
 import contextlib
@@ -38,18 +38,26 @@ import os
 import re
 import shutil
 import sys
-import zlib
 from collections.abc import Callable, Generator, Iterator
-from mmap import ACCESS_READ, mmap
 from pathlib import Path
-from struct import Struct
 from time import monotonic
 from typing import Final
 
 from exdbsql.engine.disk.reserve import BALLAST
 from exdbsql.engine.log import lock_file
 from exdbsql.engine.log.counters import LogCounters
+from exdbsql.engine.log.io_errors import io_error
 from exdbsql.engine.log.padding import padding_after, unpadded_size
+from exdbsql.engine.log.records import (
+    HEADER,
+    MAGIC,
+    PREFIX_BYTES,
+    format_of,
+    framed,
+    read_records,
+    was_completed,
+    was_synced,
+)
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.files.disk_sync import make_folder, open_folder, sync_data, sync_file, sync_folder
@@ -59,7 +67,6 @@ from exdbsql.schema.threads.locks import new_lock
 
 log = logging.getLogger("exdbsql.engine")
 
-MAGIC: Final = b"exdbsql\n"
 FORMAT: Final = 1
 """In the header of each file: what its records are."""
 NODE_FORMAT: Final = 3
@@ -70,14 +77,6 @@ REFUSED_WRITE_S: Final = 10.0
 """How long a refused write counts as a failure. It expires, because a database that is not ready gets no writes."""
 GAP: Final = b""
 """Stands for a damaged record that a reader skips. Two in a row stand for any number."""
-_HEADER: Final = Struct(">8sI")
-_FRAME: Final = Struct(">4sIQ")
-"""Before a record: a mark to find it by behind a damage, its length, and up to where its segment had been synced when it was written."""
-_CHECKSUM: Final = Struct(">I")
-"""Between the two: of both."""
-_MARK: Final = b"\xd7rec"
-_AHEAD: Final = _FRAME.size + _CHECKSUM.size
-MAX_RECORD: Final = 2**32 - 1
 _CHECKPOINT_SYNC_BYTES: Final = 8 << 20
 """A checkpoint is synced in parts of this size, so that its last sync does not delay commits."""
 _SEGMENT: Final = ".wal"
@@ -88,27 +87,6 @@ WORKING_TABLES: Final = "working.tables"
 RESTORING: Final = "restore-in-progress"
 """A directory with a file of this name is incomplete."""
 _sync_file: Final = sync_data
-
-
-def framed(record: bytes, synced: int = 0) -> bytes:
-    """Frame a record for a file whose first `synced` bytes are on disk.
-
-    Raises:
-        OperationalError: 54000, it has 4 GiB or more.
-    """
-    if len(record) > MAX_RECORD:
-        raise OperationalError(
-            f"a transaction of {len(record)} bytes is too large for the log, whose records must be smaller than 4 GiB",
-            sqlstate=states.PROGRAM_LIMIT_EXCEEDED,
-            hint="Commit more often.",
-        )
-    frame = _FRAME.pack(_MARK, len(record), synced)
-    return frame + _CHECKSUM.pack(zlib.crc32(record, zlib.crc32(frame))) + record
-
-
-def io_error(path: Path, problem: OSError, hint: str | None = None) -> OperationalError:
-    """Convert a file system error to SQLSTATE 53100 (disk full), 53000 (no file descriptor) or 58030."""
-    return OperationalError(f"{path}: {problem.strerror or problem}", sqlstate=file_sqlstate(problem), hint=hint)
 
 
 class WriteAheadLog:
@@ -188,7 +166,7 @@ class WriteAheadLog:
         """Whether the directory holds no database. An initialization without a complete checkpoint does not count."""
         if self._numbers(_CHECKPOINT):
             return False
-        return all(self._path(n, _SEGMENT).stat().st_size <= _HEADER.size for n in self._numbers(_SEGMENT))
+        return all(self._path(n, _SEGMENT).stat().st_size <= HEADER.size for n in self._numbers(_SEGMENT))
 
     def recovery_bytes(self) -> tuple[int, int]:
         """The sizes of the newest checkpoint and of the segments after it. Both are 0 if they cannot be found."""
@@ -211,9 +189,9 @@ class WriteAheadLog:
         self._number = self._number_read = self._number_read or numbers[-1]
         path = self._path(self._number, _CHECKPOINT)
         self.checkpoint_size = path.stat().st_size
-        found = _format_of(path)
+        found = format_of(path)
         is_inventory = found == _WITH_TABLE_FILES.get(self.format_version)
-        for record, end in _records(path, found if is_inventory else self.format_version):
+        for record, end in read_records(path, found if is_inventory else self.format_version):
             if record is None:
                 yield self._gap(path, end, is_needed=is_inventory)
             elif is_inventory:
@@ -223,16 +201,16 @@ class WriteAheadLog:
 
     def _read_segments(self) -> Generator[bytes, None, int]:
         """Yield the records after the checkpoint, and return the number of the last segment."""
-        synced = max(lock_file.read_synced_position(self.folder), (self._number, _HEADER.size))
+        synced = max(lock_file.read_synced_position(self.folder), (self._number, HEADER.size))
         newest = max([self._number, *self._numbers(_SEGMENT)])
         for number in range(self._number, newest + 1):
-            path, end = self._path(number, _SEGMENT), _HEADER.size
+            path, end = self._path(number, _SEGMENT), HEADER.size
             if not path.exists():
                 raise self._damaged(path, "log segment is missing")
-            for record, end in _records(path, self.format_version):
+            for record, end in read_records(path, self.format_version):
                 if record is not None:
                     yield record
-                elif number < newest or (self.on_gap and end and (number, end) < synced) or _was_synced(path, end):
+                elif number < newest or (self.on_gap and end and (number, end) < synced) or was_synced(path, end):
                     yield self._gap(path, end)
                 else:
                     self._on_tail(path, end)
@@ -449,7 +427,7 @@ class WriteAheadLog:
             _sync_file(self._file)
         except OSError as problem:
             failure = self._fail(problem)
-            self._take_back(max(kept, _HEADER.size))
+            self._take_back(max(kept, HEADER.size))
             raise failure from problem
         self._synced = reached
         self.counters.syncs += 1
@@ -520,7 +498,7 @@ class WriteAheadLog:
     def _is_unused(self) -> bool:
         """Whether only a failed checkpoint has used the segment. Repeated attempts must not fill the disk."""
         paths = [self._path(self._number, kind) for kind in (_CHECKPOINT, _CHECKPOINT + _UNFINISHED, _TABLES)]
-        return self._checkpoint is not None and self._length == _HEADER.size and not any(map(os.path.exists, paths))
+        return self._checkpoint is not None and self._length == HEADER.size and not any(map(os.path.exists, paths))
 
     def _continue(self, number: int) -> None:
         try:
@@ -535,10 +513,10 @@ class WriteAheadLog:
         try:
             file = os.open(path, lock_file.OPEN_FLAGS, 0o600)
             length = os.fstat(file).st_size
-            if length <= _HEADER.size:  # a crash or a failed sync may have lost the header
-                if write_at(file, _HEADER.pack(MAGIC, self.format_version), 0) < _HEADER.size:
+            if length <= HEADER.size:  # a crash or a failed sync may have lost the header
+                if write_at(file, HEADER.pack(MAGIC, self.format_version), 0) < HEADER.size:
                     raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-                length = _HEADER.size
+                length = HEADER.size
                 sync_file(file)
                 sync_names()
             self._file, self._number, self._length, self._padded_length = file, number, length, 0
@@ -585,7 +563,7 @@ class LogReader(WriteAheadLog):
         self._done = 0
         self.warnings: list[str] = []
         self.checkpoint_path = self._newest_checkpoint()
-        if _format_of(self.checkpoint_path) in (NODE_FORMAT, _WITH_TABLE_FILES[NODE_FORMAT]):
+        if format_of(self.checkpoint_path) in (NODE_FORMAT, _WITH_TABLE_FILES[NODE_FORMAT]):
             self.format_version = NODE_FORMAT
 
     @property
@@ -614,7 +592,7 @@ class LogReader(WriteAheadLog):
     def _counted(self, records: Iterator[bytes]) -> Iterator[bytes]:
         for record in records:
             yield record
-            self._done += _AHEAD + len(record)
+            self._done += PREFIX_BYTES + len(record)
             self.progress(self._done)
 
     def _acquire(self) -> None:
@@ -624,7 +602,7 @@ class LogReader(WriteAheadLog):
         raise self._damaged(path, what)
 
     def _on_tail(self, path: Path, length: int) -> None:
-        if not length or (unpadded_size(path) > length and not _was_completed(path, length)):
+        if not length or (unpadded_size(path) > length and not was_completed(path, length)):
             self.warnings.append(f"{path}: the last write, at byte {length}, is incomplete; recovery would discard it")
 
     def _newest_checkpoint(self) -> Path:
@@ -643,7 +621,7 @@ class CheckpointFile:
         self._unsynced = 0
         self._is_abandoned = False
         self._using = new_lock()
-        self._header = _HEADER.pack(MAGIC, owner.format_version)
+        self._header = HEADER.pack(MAGIC, owner.format_version)
         try:
             # Without a buffer: a forked process would write its copy of that, too, when it ends.
             self._file = open(  # noqa: SIM115
@@ -676,7 +654,7 @@ class CheckpointFile:
         """Before the first record, let `save` create a synced folder and return its inventory."""
         folder = self._path.with_suffix(_TABLES)
         self.table_files = folder, save(folder)
-        self._header = _HEADER.pack(MAGIC, _WITH_TABLE_FILES[self._owner.format_version])
+        self._header = HEADER.pack(MAGIC, _WITH_TABLE_FILES[self._owner.format_version])
         self.write(self.table_files[1])
 
     def write(self, record: bytes) -> None:
@@ -779,103 +757,3 @@ def _is_unlinked(file: int) -> bool:
         return os.readlink(b"/proc/self/fd/%d" % file).endswith(b" (deleted)")
     except OSError:
         return os.fstat(file).st_nlink == 0
-
-
-def _format_of(path: Path) -> int:
-    """The format in a file's header, or 0."""
-    with contextlib.suppress(OSError), path.open("rb") as file:
-        return int.from_bytes(file.read(_HEADER.size)[len(MAGIC) :])
-    return 0
-
-
-def _records(path: Path, wanted: int) -> Iterator[tuple[bytes | None, int]]:
-    """Yield the records of a file with their ends. Damage gives None and its start, once or twice as for `GAP`."""
-    try:
-        with path.open("rb") as file:
-            head = file.read(_HEADER.size)
-            written = head.rstrip(b"\0")  # the length of a file can reach the disk before its data
-            is_torn = _HEADER.pack(MAGIC, wanted)[:-1].startswith(written) and not file.read(1)
-            if is_torn or len(head) < _HEADER.size:
-                yield None, 0
-                return
-            magic, format_version = _HEADER.unpack(head)
-            if magic != MAGIC or format_version != wanted:
-                raise OperationalError(
-                    f"{path}: not an exdbsql file of format {wanted}"
-                    + (f"; found format {format_version}" if magic == MAGIC else ""),
-                    sqlstate=states.DATA_CORRUPTED,
-                    hint="Open it with the exdbsql version and in the mode (cluster node or standalone) that wrote it."
-                    if magic == MAGIC
-                    else None,
-                )
-            place, size = _HEADER.size, os.fstat(file.fileno()).st_size
-            while frame := file.read(_AHEAD):
-                length = _length_of(frame)
-                record = file.read(length) if 0 <= length <= size - place - _AHEAD else b""
-                if len(record) != length or not _is_whole(frame, record):
-                    yield None, place
-                    with mmap(file.fileno(), 0, access=ACCESS_READ) as data:
-                        following = _end_of_damage(data, place, unpadded_size(path))
-                    if following != place + _AHEAD + length:
-                        yield None, place
-                    place = file.seek(following)
-                    continue
-                place += _AHEAD + length
-                yield record, place
-    except OSError as problem:
-        raise io_error(path, problem) from problem
-
-
-def _record_at(data: mmap, start: int) -> bytes | None:
-    frame, behind = data[start : start + _AHEAD], start + _AHEAD
-    if 0 <= (length := _length_of(frame)) <= len(data) - behind and _is_whole(frame, data[behind : behind + length]):
-        return data[behind : behind + length]
-    return None
-
-
-def _end_of_damage(data: mmap, start: int, unpadded: int) -> int:
-    """The stated length counts if it is plausible, because a value in the record may look like another record."""
-    end = start + _AHEAD + _length_of(_MARK + data[start + len(_MARK) : start + _AHEAD])
-    if end == len(data) or unpadded <= end < min(unpadded + _AHEAD, len(data)) or data[end : end + len(_MARK)] == _MARK:
-        return end
-    while (start := data.find(_MARK, start + 1)) >= 0:
-        if _record_at(data, start) is not None:
-            return start
-    return len(data)
-
-
-def _length_of(frame: bytes) -> int:
-    """Of the record behind it; -1 where this is none."""
-    return int.from_bytes(frame[4:8], "big") if len(frame) == _AHEAD and frame.startswith(_MARK) else -1
-
-
-def _is_whole(frame: bytes, record: bytes | memoryview) -> bool:
-    return _CHECKSUM.pack(zlib.crc32(record, zlib.crc32(frame[: _FRAME.size]))) == frame[_FRAME.size :]
-
-
-def _was_completed(path: Path, place: int) -> bool:
-    """Whether a running database has written a whole record at `place` since a reader found none there."""
-    with path.open("rb") as file:
-        file.seek(place)
-        length = _length_of(frame := file.read(_AHEAD))
-        return 0 <= length <= path.stat().st_size - place and _is_whole(frame, file.read(length))
-
-
-def _was_synced(path: Path, place: int) -> bool:
-    """Whether what began at `place` of a segment had been on the disk, as whole records behind it can tell."""
-    with path.open("rb") as file:
-        file.seek(place)
-        rest = file.read()
-    if _was_completed(path, place):  # after `rest` is read, because a writer can overtake a reader within the padding
-        return False
-    found = rest.find(_MARK, 1)
-    while found >= 0:
-        frame, behind = rest[found : found + _AHEAD], found + _AHEAD
-        length = _length_of(frame)
-        if 0 <= length <= len(rest) - behind and _is_whole(frame, memoryview(rest)[behind : behind + length]):
-            _, _, synced = _FRAME.unpack_from(frame)
-            if synced > place:
-                return True
-            found = behind + length - 1
-        found = rest.find(_MARK, found + 1)
-    return False

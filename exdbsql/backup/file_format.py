@@ -29,7 +29,7 @@ from exdbsql.backup.encryption import Keys
 from exdbsql.backup.files import BLOCK_BYTES
 from exdbsql.backup.information import BackupInfo, Place, Progress
 from exdbsql.backup.places import name_of, opened
-from exdbsql.engine.log.wal import io_error
+from exdbsql.engine.log.io_errors import io_error
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.model.dictionary import Dictionary

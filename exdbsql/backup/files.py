@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, BinaryIO, Final
 
 from exdbsql.backup.information import PathName
-from exdbsql.engine.log.wal import io_error
+from exdbsql.engine.log.io_errors import io_error
 from exdbsql.schema.errors import InvalidParameterError, NotSupportedError
 from exdbsql.schema.files.disk_sync import sync_data, sync_file, sync_folder
 from exdbsql.schema.files.local_paths import local_path, refuse_url

@@ -16,7 +16,8 @@ from exdbsql.backup.trial_recovery import recover_node
 from exdbsql.cluster.core.ready import Marker
 from exdbsql.cluster.core.settings import ReplicaConfig
 from exdbsql.cluster.replica.membership_file import MembershipFile
-from exdbsql.engine.log.wal import CheckpointFile, LogReader, WriteAheadLog, io_error
+from exdbsql.engine.log.io_errors import io_error
+from exdbsql.engine.log.wal import CheckpointFile, LogReader, WriteAheadLog
 from exdbsql.replication.discarded_rows import write_script
 from exdbsql.replication.node_storage import NodeStorage
 from waiting import eventually

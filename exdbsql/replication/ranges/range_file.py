@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 from zlib import crc32
 
-from exdbsql.engine.log.wal import io_error
+from exdbsql.engine.log.io_errors import io_error
 from exdbsql.schema.files.disk_sync import sync_file, sync_folder
 from exdbsql.schema.types import codec
 

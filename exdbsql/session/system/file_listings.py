@@ -8,7 +8,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
-from exdbsql.engine.log.wal import io_error
+from exdbsql.engine.log.io_errors import io_error
 from exdbsql.engine.query.catalog.oids import TABLESPACE
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError

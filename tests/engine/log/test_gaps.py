@@ -4,7 +4,8 @@ from contextlib import closing
 
 import pytest
 
-from exdbsql.engine.log.wal import GAP, WriteAheadLog, framed
+from exdbsql.engine.log.records import framed
+from exdbsql.engine.log.wal import GAP, WriteAheadLog
 
 RECORDS = [b"first", b"second", b"third" + framed(b"inner"), b"fourth"]
 

@@ -13,7 +13,8 @@ from exdbsql.backup.salvage import salvage
 from exdbsql.engine.log import wal
 from exdbsql.engine.log.damaged_records import stretches, verify_file
 from exdbsql.engine.log.padding import BYTE, STEP_BYTES
-from exdbsql.engine.log.wal import GAP, LogReader, WriteAheadLog, framed
+from exdbsql.engine.log.records import framed
+from exdbsql.engine.log.wal import GAP, LogReader, WriteAheadLog
 
 SECTOR = 512
 START = STEP_BYTES // 2

@@ -17,7 +17,8 @@ import pytest
 
 import forked
 from exdbsql.engine.log import wal
-from exdbsql.engine.log.wal import WriteAheadLog, framed, is_free
+from exdbsql.engine.log.records import HEADER, MAGIC, framed
+from exdbsql.engine.log.wal import WriteAheadLog, is_free
 from exdbsql.schema.errors import OperationalError
 
 RECORDS = [b"", b"a", b"second", bytes(range(250, 256)), b"last but one", b"the last"]
@@ -375,7 +376,7 @@ class InterruptAt:
         self.left = number
 
     def __call__(self, frame: FrameType, event: str, _: Any) -> None:
-        if frame.f_code.co_filename == wal.__file__ and event in ("call", "c_return"):
+        if frame.f_code.co_filename in (wal.__file__, framed.__code__.co_filename) and event in ("call", "c_return"):
             self.left -= 1
             if self.left == 0:
                 sys.setprofile(None)
@@ -442,7 +443,7 @@ def test_a_failed_start_unlocks_the_folder(folder: Path) -> None:
 @pytest.mark.parametrize("is_ours", [True, False])
 def test_only_a_file_of_another_format_suggests_another_version(folder: Path, is_ours: bool) -> None:
     new(folder).close()
-    segment(folder).write_bytes(wal._HEADER.pack(wal.MAGIC if is_ours else b"foreign", 99))
+    segment(folder).write_bytes(HEADER.pack(MAGIC if is_ours else b"foreign", 99))
     with pytest.raises(OperationalError, match="not an exdbsql file") as caught:
         read(folder)
     assert ("version" in (caught.value.hint or "")) is is_ours

@@ -9,7 +9,7 @@ import pytest
 import exdbsql
 from exdbsql.backup import file_format
 from exdbsql.backup.file_format import MANIFEST, REPLICATED
-from exdbsql.engine.log.wal import framed
+from exdbsql.engine.log.records import framed
 from exdbsql.schema.types.codec import pack
 
 

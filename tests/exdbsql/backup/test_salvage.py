@@ -7,7 +7,7 @@ import pytest
 
 import exdbsql
 from exdbsql.backup.salvage import salvage
-from exdbsql.engine.log.wal import framed
+from exdbsql.engine.log.records import framed
 from exdbsql.engine.mvcc.memory.store import MemoryStore
 
 
