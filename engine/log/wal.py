@@ -215,7 +215,6 @@ class WriteAheadLog:
                 else:
                     self._on_tail(path, end)
                     break
-            self.size += path.stat().st_size
         if (newest, end) < synced:
             reached = f"byte {synced[1]} of {self._path(synced[0], _SEGMENT).name}"
             self._on_lost_end(path, f"the readable log ends at byte {end}, but it was synced up to {reached}")
