@@ -23,10 +23,9 @@ def machine() -> str:
     cpuinfo = Path("/proc/cpuinfo")
     lines = cpuinfo.read_text(encoding="utf-8").splitlines() if cpuinfo.exists() else []
     names = (line.partition(":")[2].strip() for line in lines if line.startswith("model name"))
-    build = (
-        "optimized" if "--enable-optimizations" in (sysconfig.get_config_var("CONFIG_ARGS") or "") else "unoptimized"
-    )
-    return f"{os.cpu_count()} cores of {next(names, platform.machine())}, {build} Python {platform.python_version()}"
+    # A build without this flag can be optimized too, as Debian's is.
+    build = "optimized " if "--enable-optimizations" in (sysconfig.get_config_var("CONFIG_ARGS") or "") else ""
+    return f"{os.cpu_count()} cores of {next(names, platform.machine())}, {build}Python {platform.python_version()}"
 
 
 def report(method: str, *tables: Iterable[str]) -> None:
