@@ -92,7 +92,7 @@ def test_filling_an_empty_block_keeps_the_next_one(publish, tmp_path):
     assert page.read_text() == f"<!-- a -->\nfigures\n\n{rest}"
 
 
-def test_each_benchmark_program_is_a_section_or_listed(publish):
+def test_each_benchmark_program_is_a_section_or_states_its_purpose(publish):
     listed = set(re.findall(r"^  (\w+\.py): \w", "\n".join(publish.further_programs()), re.MULTILINE))
     sections = {section.command.split()[0] for section in publish.SECTIONS.values()}
     programs = {path.name for path in ROOT.glob("benchmarks/*.py") if '"__main__"' in path.read_text(encoding="utf-8")}

@@ -211,7 +211,8 @@ def test_a_leader_batches_once_its_followers_have_answered_a_ping_soon(tmp_path:
     with durable_cluster(tmp_path) as made:
         loops = [one.node._runtime.ready_loop for one in made.nodes.values()]
         batchings = [one.replica.core.leading.batching for one in loops]
-        eventually(lambda: any(all(link.last_pong > 2 for link in one.transport._hub_links()) for one in loops))
+        # Both followers have answered several of the leader's pings, each of them too late.
+        eventually(lambda: any(sum(link.last_pong > 2 for link in one.transport._hub_links()) == 2 for one in loops))
         assert not any(one.is_enabled for one in batchings)
         monkeypatch.setattr("exdbsql.cluster.transport.link.NEAR_S", 60.0)
         eventually(lambda: sum(one.is_enabled for one in batchings) == 1)

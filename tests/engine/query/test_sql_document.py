@@ -39,7 +39,7 @@ def test_each_function_that_exists_is_listed() -> None:
 
 
 @pytest.mark.parametrize("name", sorted(EXISTING))
-def test_each_function_that_is_listed_exists(name: str) -> None:
+def test_the_binder_finds_each_function(name: str) -> None:
     try:
         Planner(Database(Dictionary())).prepare(f"SELECT {name}()")
     except Error as error:
