@@ -11,9 +11,8 @@ A tombstone needs only rule 2. Each step decides on one piece and commits it, un
 reserves nothing that could fail another commit, and may stop after any step.
 
 A cascade first tests rules 2 and 4 for all rows that depend on a matching row. If they pass, it evicts them children first.
-
-If they do not, they stay, unless they match or depend on another row that goes. Beyond `MAX_FAMILY` references, even
-those can stay.
+Otherwise a dependent row goes only if it matches the condition itself, or depends on another row that goes. Beyond
+`MAX_FAMILY` references, even such a row can stay.
 """
 
 from collections import Counter, defaultdict

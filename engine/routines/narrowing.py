@@ -1,8 +1,7 @@
 """Removes tests from an expression that its inputs make needless: for NULL, for signs and for overflow.
 
 The binder knows only the types of variables. The compiler also knows which of them are never NULL or never negative.
-
-The compiler first assumes both of every variable, and starts again when an assignment disproves that.
+It first assumes that no variable is NULL or negative, and starts again when an assignment disproves that.
 """
 
 from collections.abc import Container

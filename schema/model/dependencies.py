@@ -20,7 +20,7 @@ The terms "id", "oid",
 `structural_terms` reads the fields of a definition. `textual_terms` parses its SQL text, so a delta carries its result.
 
 A lookup follows a new dictionary from the difference of the maps, so DDL does not maintain it. Snapshots store the
-textual one.
+lookup of the textual terms.
 """
 
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,7 @@
 """Finds the expressions that read settings, and the statements that may change them. The current role counts as one.
 
-In such a statement, folded constants, stable calls and the caches of correlated subqueries last only until the next
-change. An uncorrelated subquery still runs once.
+If a statement changes settings, its folded constants, stable calls and caches of correlated subqueries last only until
+the next change. An uncorrelated subquery still runs once.
 """
 
 from contextlib import suppress

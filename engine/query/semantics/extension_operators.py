@@ -2,7 +2,7 @@
 
 The binder asks here before it applies its own rules for an operator.
 
-This module answers only if an operand has a type of those folders, or if no operand has a type.
+This module answers only if an operand has a type from that package, or if no operand has a type.
 """
 
 from collections.abc import Container, Sequence
