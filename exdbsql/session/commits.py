@@ -206,7 +206,7 @@ class Committer:
                 not locks.waits or locks.checks_commit or self._engine.code.has_deferrable or not transaction.is_plain
             ):
                 self._lock(transaction)
-            if locks.ids.own is not None or self._counted_tables.count():
+            if locks.ids.own is not None or self._counted_tables.storage.count():
                 self._write_system_rows(transaction)
             if locks.epoch is not None:
                 self._check_epoch(transaction)

@@ -132,8 +132,10 @@ class Overlay:
             self.rewritten += 1
             writes.update(rows)
         elif writes:
-            self.rewritten += not writes.keys().isdisjoint(rows)
-            writes.update(rows)
+            if_all_new = len(writes) + len(rows)
+            writes |= rows
+            if len(writes) < if_all_new:
+                self.rewritten += 1
         else:
             self.writes = rows
 
