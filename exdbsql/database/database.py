@@ -130,7 +130,7 @@ class Database:
         Raises:
             InterfaceError: the database is closed.
         """
-        return Connection(self.open_session(database), plain_values=plain_values)
+        return Connection(self._log_in(self.open_session(), database), plain_values=plain_values)
 
     def connect_async(self, database: str | None = None, *, plain_values: bool = False) -> AsyncConnection:
         """Open a connection for this thread's event loop. This method is not a coroutine.
@@ -143,7 +143,7 @@ class Database:
         return AsyncConnection(self.connect(database, plain_values=plain_values))
 
     def open_session(self, database: str | None = None) -> Session:
-        """Open a session for a connection.
+        """Open a session. Without `database` it has not logged in, and so lacks the stored settings.
 
         Raises:
             InterfaceError: the database is closed.
@@ -154,12 +154,15 @@ class Database:
             if self._closed:
                 raise InterfaceError(f"the database {self.name} is closed", sqlstate="08003", hint=hint_after_fork())
             self._sessions.add(session)
-        if database is not None:
-            try:
-                session.log_in(SUPERUSER, database)
-            except BaseException:
-                session.close()
-                raise
+        return session if database is None else self._log_in(session, database)
+
+    @staticmethod
+    def _log_in(session: Session, database: str | None) -> Session:
+        try:
+            session.log_in(SUPERUSER, database)
+        except BaseException:
+            session.close()
+            raise
         return session
 
     def start_archive(self, params: ArchiveParams | None) -> None:

@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from contextlib import closing
 
 import pytest
 
@@ -64,6 +65,15 @@ def test_pg_database_lists_each_taken_name_once(default):
             listed = f"""SELECT datallowconn, datistemplate, pg_database_size(oid), pg_database_size(datname)
             FROM pg_database WHERE datname = '{name}'"""
             assert run(con, listed) == [(name == default, name.startswith("template"), 0, 0)]
+
+
+def test_an_embedded_connection_has_the_settings_of_its_database_and_role(tmp_path):
+    show = "SELECT current_setting('timezone'), current_setting('lock_timeout'), to_char(to_timestamp(0), 'HH24')"
+    with closing(exdbsql.connect(tmp_path / "db")) as con:
+        assert run(con, "ALTER DATABASE db SET timezone = 'Asia/Tokyo'; ALTER DATABASE db SET lock_timeout = 1") == []
+        assert run(con, f"ALTER ROLE exdb SET lock_timeout = '2s'; {show}") == [("UTC", "0", "00")]
+    with closing(exdbsql.connect(tmp_path / "db")) as con:
+        assert run(con, show) == run(con, f"SET timezone = 'UTC'; RESET ALL; {show}") == [("Asia/Tokyo", "2s", "09")]
 
 
 def test_rename_configure_and_drop(db, monkeypatch):

@@ -12,16 +12,14 @@ from typing import Final, TypeVar
 from exdbsql.commands.configuration.server_settings import server_settings
 from exdbsql.commands.configuration.setting_definitions import (
     CUSTOM,
-    DECLARED,
     MESSAGE_LEVELS,
     SETTINGS,
     find_setting,
     unknown_setting,
 )
 from exdbsql.commands.configuration.setting_types import Setting
-from exdbsql.commands.configuration.tuning_settings import TUNING
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER, denied
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.values.date_style import DateStyle, parse_date_style
@@ -290,12 +288,12 @@ def _date_style(dates: str, zone_name: str, intervals: str, output: str) -> Date
 
 
 def usable_settings(stored: Mapping[str, str]) -> dict[str, str]:
-    """The stored settings of a role or database, without the values that only an earlier release accepted."""
+    """The stored settings of a role or database, without the values that only another release or machine accepts."""
     usable = dict(stored)
-    for name in stored.keys() & (TUNING.keys() | DECLARED.keys()):
+    for name, value in stored.items():
         try:
-            Settings().set(name, stored[name])
-        except ProgrammingError:
+            Settings().set(name, value)
+        except Error:
             del usable[name]
     return usable
 

@@ -96,6 +96,7 @@ def test_tuning_settings_have_postgresql_s_definitions(conninfo):
 
 def test_stored_settings_of_other_versions():
     assert usable_settings({"join_collapse_limit": "0", "jit": "off", "a.b": "x"}) == {"jit": "off", "a.b": "x"}
+    assert usable_settings({"timezone": "Not/Installed", "role": "ann"}) == {"role": "ann"}
 
 
 def test_bytea_output(pg):
