@@ -6,7 +6,7 @@ from typing import cast
 from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.host.listener import Listener
 from exdbsql.cluster.locks.client import CommitLocks, LockClient, SequenceCall
-from exdbsql.cluster.locks.table import GRANTED, LockInfo, LockRequest, Owner
+from exdbsql.cluster.locks.table import LockInfo, LockRequest, Owner
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.threads.request_queue import Call, Request
 
@@ -32,14 +32,6 @@ class LockCalls:
 
     def acquire(self, requests: Sequence[LockRequest]) -> Call | int:
         """Return the outcome, or a call that will have it or an error. The caller must be shielded from cancellation."""
-        service = self._listener.runtime.locks.service
-        if service.server is not None and self._may_run_now():
-            try:
-                self._is_running = True
-                if service.take_if_free(requests):
-                    return GRANTED
-            finally:
-                self._is_running = False
         call = Request(self._run_calls)
         requests[0].notify = call.settle
         self._run(call, LockClient.acquire, *requests)
@@ -75,13 +67,9 @@ class LockCalls:
         found = self._listener.call("listing locks", lambda call: call.settle(self.client.listing()))
         return cast(list[LockInfo], found) if isinstance(found, list) else []
 
-    def _may_run_now(self) -> bool:
-        """Whether the caller is in the event loop, and no earlier call waits."""
-        return not (self._is_running or self.weak.calls) and self._listener.in_loop
-
     def _run(self, call: Request | None, method: Callable[..., object], *arguments: object) -> None:
-        """Call a method of the client now, or queue it."""
-        if not self._may_run_now():
+        """Call a method of the client now if the caller is in the event loop and no earlier call waits, or queue it."""
+        if self._is_running or self.weak.calls or not self._listener.in_loop:
             self._put(call, method, *arguments)
             return
         host = self._listener.runtime.locks

@@ -297,18 +297,14 @@ class LockClient:
     def _settle(self, requests: tuple[LockRequest, ...], outcome: int, position: int) -> None:
         if outcome != GRANTED:
             requests[0].notify(outcome)
-        elif self.has_reached(position):
-            self.accept(requests)
+        elif self._has_reached(position):
+            self.epoch = self._connection
+            self._remember(requests)
             requests[0].notify(GRANTED)
         else:
             self._unapplied[requests[0].owner], self.awaits_position = (position, requests), True
 
-    def accept(self, requests: Iterable[LockRequest]) -> None:
-        """Record a grant whose position this node has reached."""
-        self.epoch = self._connection
-        self._remember(requests)
-
-    def has_reached(self, position: int) -> bool:
+    def _has_reached(self, position: int) -> bool:
         """Whether this node has applied the server's log up to a position, and the connection's epoch has not ended.
 
         In a later term, the node may have applied other entries at these positions.
@@ -336,11 +332,11 @@ class LockClient:
 
     def advance(self) -> None:
         """Report the grants, and end the contests, whose position has been applied."""
-        if self._contested is not None and self.has_reached(self._contested[0]):
+        if self._contested is not None and self._has_reached(self._contested[0]):
             self._weak.keep_contested(self._contested[1], cluster_wide=True)
             self._contested, self.epoch = None, self._connection
         for owner, (position, requests) in list(self._unapplied.items()):
-            if self.has_reached(position):
+            if self._has_reached(position):
                 del self._unapplied[owner]
                 self._settle(requests, GRANTED, position)
         self.awaits_position = bool(self._unapplied) or self._contested is not None

@@ -13,7 +13,7 @@ commit only if they are free, and later grants name the position of that entry.
 """
 
 from collections import Counter
-from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable
 from functools import partial
 from typing import Final, Protocol
 
@@ -289,22 +289,6 @@ class LockServer:
             self.table.notify_later(owner, partial(self._answer, *owner, number))
         else:
             self._answer(*owner, number, outcome)
-
-    def grant_if_free(self, requests: Sequence[LockRequest], has_reached: Callable[[int], bool]) -> bool:
-        """Grant all the locks of a session on this node, unless it would wait for them or for the grant's position."""
-        node_id, table = requests[0].owner[0], self.table
-        for request in requests:
-            if request.space == RELATIONS:  # the nodes may have to report their weak locks
-                return False
-        if self._awaited or not table.are_free(requests):
-            return False
-        if not has_reached(self._log.position_for(node_id, self._released_at)):
-            return False
-        self.requests[node_id] += 1
-        for request in requests:
-            table.guard(request)
-            table.grant(request)
-        return True
 
     def _commit_if_free(self, node_id: int, requests: list[LockRequest], proposal: Message) -> None:
         self.requests[node_id] += 1

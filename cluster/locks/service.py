@@ -12,7 +12,6 @@ from exdbsql.cluster.locks.channel import Channel, Message
 from exdbsql.cluster.locks.client import LockClient, NodeLog
 from exdbsql.cluster.locks.sequences import SequenceServer
 from exdbsql.cluster.locks.server import LeaderLog, LockServer
-from exdbsql.cluster.locks.table import LockRequest
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.replica.lock_epochs import Epoch
 from exdbsql.schema.errors import ProtocolError
@@ -150,19 +149,6 @@ class LockService:
         if self._upstream is not None and epoch == self._upstream.epoch:
             for message in self._upstream.receive(*content):
                 self.client.receive(message)
-
-    def take_if_free(self, requests: Sequence[LockRequest]) -> bool:
-        """On the leader, take locks that need no wait, and thus no message. Otherwise return False and take none."""
-        server = self.server
-        if server is None or self._own_messages:  # an earlier release would free these locks
-            return False
-        server.table.now = self._host.now()
-        if not server.grant_if_free(requests, self.client.has_reached):
-            return False
-        self.client.accept(requests)
-        if server.table.guarded.keys() != server.announced:
-            self._serve(server)
-        return True
 
     def flush(self) -> None:
         """Draw the consequences of applied entries, serve this node's own messages, and send one packet to each peer."""

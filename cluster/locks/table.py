@@ -213,7 +213,7 @@ class LockTable:
         else:
             notify(outcome)
 
-    def are_free(self, requests: Sequence[LockRequest]) -> bool:
+    def are_free(self, requests: list[LockRequest]) -> bool:
         """Whether none of the requests would wait."""
         for request in requests:
             if (request.space in self._held and self._holders(request)) or (self._waiting and self._ahead(request)):

@@ -7,12 +7,10 @@ import pytest
 from exdbsim import broken_disks
 from exdbsim.checks import Violation
 from exdbsim.runs import SeedFailure, first_failure, run_kind, run_seed
-from exdbsim.sick_world import SickWorld
 from exdbsim.with_batches import WORLDS
 from exdbsim.world import World
 from exdbsql.cluster.core.batching import SMALL_BYTES, Batching
 from exdbsql.cluster.core.entries import Append, AppendReply
-from exdbsql.cluster.locks.server import LockServer
 from exdbsql.cluster.replica.disk import DiskWriter
 
 
@@ -72,12 +70,6 @@ def test_entries_that_wait_for_a_tick_are_found(monkeypatch):
     monkeypatch.setattr(Batching, "advance", at_ticks)
     with pytest.raises(SeedFailure, match="without a batch in flight"):
         run_kind(0, "batches")
-
-
-def test_a_direct_grant_of_a_held_lock_is_found_among_sick_nodes(monkeypatch):
-    monkeypatch.setattr(LockServer, "grant_if_free", lambda *_: True)
-    with pytest.raises(SeedFailure, match="Violation"):
-        run_kind(WORLDS.index(SickWorld), "batches")
 
 
 @pytest.mark.slow

@@ -66,16 +66,6 @@ def reclaims_without_its_commits(self, reclaim=LockClient._reclaim):
     reclaim(self)
 
 
-def grants_at_any_position(self, requests, has_reached, grant=LockServer.grant_if_free):
-    return grant(self, requests, lambda position: has_reached(0))
-
-
-def grants_before_all_have_reclaimed(self, requests, has_reached, grant=LockServer.grant_if_free):
-    awaited, self._awaited = self._awaited, set()
-    is_granted, self._awaited = grant(self, requests, has_reached), awaited
-    return is_granted
-
-
 def forgets_the_rest_after_a_wait(self, rest, notify, outcome):
     notify(outcome)
 
@@ -87,8 +77,6 @@ def forgets_the_rest_after_a_wait(self, rest, notify, outcome):
         (LockServer, "_commit_if_free", grants_before_an_unlocked_commit),
         (LockServer, "release_committed", releases_whatever_the_outcome),
         (LockClient, "_reclaim", reclaims_without_its_commits),
-        (LockServer, "grant_if_free", grants_at_any_position),
-        (LockServer, "grant_if_free", grants_before_all_have_reclaimed),
         (LockTable, "_go_on", forgets_the_rest_after_a_wait),
     ],
 )

@@ -110,16 +110,9 @@ class Session:
         requests = [LockRequest(self.owner, self.space, {key}, mode, waits) for key, mode in wanted]
         request = self.pending = requests[0]
         request.notify = partial(self.answered_all, wanted)
-        self.acquire(requests)
+        self.service.client.acquire(*requests)
         if self.world.rng.random() < 0.1:
             self.later(partial(self.time_out, request), 40)
-
-    def acquire(self, requests):
-        """Sessions with odd numbers may act as fibers of the node's loop, and the others as threads."""
-        if self.world.has_fibers and self.owner[1] % 2 and self.service.take_if_free(requests):
-            requests[0].notify(GRANTED)
-        else:
-            self.service.client.acquire(*requests)
 
     def may_wait(self):
         return self.world.rng.random() < 0.9
@@ -207,8 +200,6 @@ class Session:
 
 
 class LockWorld(World):
-    has_fibers = True
-
     def __init__(self, seed, trace=False, ranks=(1, 1, 1), **options):
         super().__init__(seed, trace=trace, gentle=True, ranks=ranks, **options)
         self.hosts, self.committing, self.sessions = {}, {}, []

@@ -100,8 +100,6 @@ class PatientSession(FenceSession):
 class SickWorld(TimedWorld):
     """Consecutive seeds begin with each fault in each shape. A random second fault follows the recovery."""
 
-    has_fibers = False  # Direct grants would shift the schedules that tests need. The mode "batches" has them.
-
     def __init__(self, seed, trace=False, shape=None, faults=None):
         self.shape = shape or list(SHAPES)[seed // len(FAULTS) % len(SHAPES)]
         super().__init__(seed, trace, SHAPES[self.shape])

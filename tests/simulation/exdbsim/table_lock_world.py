@@ -126,7 +126,7 @@ class TableSession(Session):
         self.pending, self.has_requested = requests, True
         requests[0].notify = partial(self.answered, requests, then)
         self.weak.run_calls()
-        self.acquire(requests)
+        self.service.client.acquire(*requests)
         if self.world.rng.random() < 0.1:
             self.later(partial(self.time_out, requests), 40)
 

@@ -28,7 +28,7 @@ WORLDS = [
 def with_batches(seed, trace=False):
     """The world's `waits` counts the turns that leave entries for the next batch."""
     world = WORLDS[seed % len(WORLDS)](seed // len(WORLDS), trace=trace)
-    world.has_fibers, world.waits, world.breaker = True, 0, partial(_enable, world)
+    world.waits, world.breaker = 0, partial(_enable, world)
     return world
 
 
