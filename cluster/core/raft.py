@@ -530,8 +530,6 @@ class Core:
         self.membership.on_committed(self.configurations[place])
         if place and self.id in self.configurations[place - 1].ids() and index > self._own_mark:
             self._end_if_off(self.configurations[place])
-        while len(self.configurations) > 1 and self.configurations[1].log_index <= self.log.base_index:
-            self.configurations.pop(0)
 
     def _end_if_off(self, configuration: Configuration) -> None:
         """A committed list is without this node, which was a member: it has left. (Not while it recovers: then this
