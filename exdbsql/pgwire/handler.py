@@ -205,9 +205,11 @@ class MessageHandler:
         if self._execution.is_implicit:
             self._execution.commit()
         settings, block = session.settings, session.block
-        if settings.values is not output.reported or settings.is_standby() is not output.is_standby:
+        is_idle = block.autocommitting or not (block.is_explicit or block.is_open)
+        # The test for a standby is costly, and a client can turn to another node only between transactions.
+        if settings.values is not output.reported or (is_idle and settings.is_standby() is not output.is_standby):
             output.report_settings()
-        if block.autocommitting or not (block.is_explicit or block.is_open):
+        if is_idle:
             self._extended.portal = None
             if block.cursors:  # Bind has opened a portal outside a block
                 block.cursors = block.held_cursors
