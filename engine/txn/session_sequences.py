@@ -75,8 +75,8 @@ class SessionSettings(Protocol):
 class OrderedSource(Protocol):
     """Gives a session its sequence values in cluster-wide order."""
 
-    def next(self, sequence: Sequence) -> int | None:
-        """The next value, or None if it must come from the node's block."""
+    def take(self, sequence: Sequence, most: int) -> range:
+        """Up to `most` next values, or none if they must come from the node's block."""
 
     def expect(self, rows: int) -> None:
         """Note that the running statement is about to take a value for each of so many rows."""
@@ -192,7 +192,7 @@ class SessionValues:
         sequence_id, locker = sequence.id, self.locker
         value: int | None = next(self.former[sequence_id], None) if sequence_id in self.former else None
         if value is None and log is not None and locker is not None and locker.ordered is not None:
-            value = locker.ordered.next(sequence)
+            value = taken[0] if (taken := locker.ordered.take(sequence, 1)) else None
         if value is None:
             value = values.next(sequence, log)
         self.by_id[sequence_id] = value
@@ -204,11 +204,12 @@ class SessionValues:
 
     def draw_many(self, sequence: Sequence, values: SequenceValues, log: SequenceLog | None, number: int) -> list[int]:
         """Like `number` calls of `draw`."""
-        if log is not None or sequence.id in self.former:
-            return [self.draw(sequence, values, log) for _ in range(number) if not preempted or give_way()]
+        ordered = None if self.locker is None else self.locker.ordered
+        take = values.next_many if log is None else None if ordered is None else ordered.take
         drawn: list[int] = []
-        while len(drawn) < number:
-            taken = values.next_many(sequence, number - len(drawn))
+        while rest := number - len(drawn):
+            if take is None or sequence.id in self.former or not (taken := take(sequence, rest)):
+                return drawn + [self.draw(sequence, values, log) for _ in range(rest) if not preempted or give_way()]
             drawn += taken
             self.by_id[sequence.id], self.last, self.last_copy = taken[-1], sequence.id, None
             if self.statement is not None:

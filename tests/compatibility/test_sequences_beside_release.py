@@ -10,18 +10,19 @@ INSERT = "INSERT INTO c DEFAULT VALUES RETURNING id"
 
 @pytest.mark.slow
 def test_sequences_during_a_rolling_upgrade(tmp_path):
-    def insert(node):
+    def insert(node, sql=INSERT):
         with cluster.connect_consistent(node) as con:
             con.execute("SET sequence_allocation = ordered")
             con.execute("SET row_locks = wait")
-            return con.execute(INSERT).fetchone()[0]
+            return con.execute(sql).fetchone()[0]
 
     with released.running(tmp_path, "CREATE TABLE c (id serial PRIMARY KEY);", upgraded=(1, 2)) as cluster:
         cluster.pin_leader(0)
         assert [insert(node) for node in (1, 2, 1, 0)] == [1, 2, 3, 4]
+        assert insert(1, "INSERT INTO c SELECT FROM generate_series(1, 3) RETURNING id") == 5
         cluster.pin_leader(1)
         first = insert(1)
-        assert first > 4
+        assert first > 7
         assert [insert(node) - first for node in (2, 0, 1)] == [1, 2, 3]
         with cluster.connect_consistent(0) as con:
             con.execute("SELECT setval('c_id_seq', 500)")

@@ -4,12 +4,12 @@ A value belongs to the statement that drew it. The statement draws as many as it
 doubles its draws. Before it ends, it gives back what it has not used. It also does so after it has taken a lock whose
 previous holder may have committed later values.
 
-A single value for the primary key of the statement's table comes with the lock on that key, which saves a round trip.
+Values for the primary key of the statement's table come with the locks on those keys, which saves a round trip. That
+requires the statement to take the whole draw at once, because a value that it gives back must not stay locked.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import suppress
-from operator import length_hint
 from typing import Any, Final
 
 from exdbsql.cluster.locks.client import SequenceCall
@@ -22,7 +22,7 @@ from exdbsql.schema.errors import ClusterError, Error, ProgrammingError
 from exdbsql.schema.model.table import REPLICATED, Sequence
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
-from exdbsql.session.locking.lock_owner import LockOwner
+from exdbsql.session.locking.statement_locks import StatementLocks
 from exdbsql.session.owner import SessionOwner
 
 LARGEST_GUESS: Final = 4096
@@ -36,7 +36,7 @@ class _Draw:
     `version` is that of the database before the draw, and `grants` is `LockOwner.grants` at that time.
     """
 
-    values: Iterator[int]
+    unused: range
     ticket: Ticket
     total: int
     version: int
@@ -50,7 +50,7 @@ class OrderedSequences:
         runs_ahead: how many more runs of the statement the client has already sent. They share its draws.
     """
 
-    def __init__(self, locks: LockOwner, database: SessionOwner) -> None:
+    def __init__(self, locks: StatementLocks, database: SessionOwner) -> None:
         self.runs_ahead = 0
         self._planned: PlannedStatement | None = None
         self._locks, self._database, self._engine = locks, database, database.engine
@@ -111,8 +111,8 @@ class OrderedSequences:
         if self._in_statement:
             self._expected = max(self._expected, rows)
 
-    def next(self, sequence: Sequence) -> int | None:
-        """The next value, or None if it must come from the node's block.
+    def take(self, sequence: Sequence, most: int) -> range:
+        """Up to `most` next values, or none if they must come from the node's block.
 
         Raises:
             DataError: 2200H, the sequence is at its end.
@@ -122,26 +122,28 @@ class OrderedSequences:
         if draw is not None and draw.version != version and draw.grants != grants:
             self._give_back()
             draw, self._expected, self.runs_ahead = None, 1, 0
-        if draw is not None and (value := next(draw.values, None)) is not None:
-            return value
+        if draw is not None and draw.unused:
+            taken, draw.unused = draw.unused[:most], draw.unused[most:]
+            return taken
         if (self._planned and _is_node_local(self._planned)) or not self._is_ordered(sequence):
-            return None
+            return range(0)
         total = 0 if draw is None else draw.total
         number = self._expected - total if total < self._expected else max(self._expected, min(total, LARGEST_GUESS))
         number += min(self.runs_ahead * self._expected, LARGEST_GUESS)
-        spaces = self._key_spaces(sequence) if number == 1 else ()
+        spaces = self._key_spaces(sequence) if number <= most else ()
+        if spaces and number > 1 and not self._locks.count_keys(number):
+            spaces = ()
         answer = self._call(SequenceCall(self._locks.owner, sequence.id, number, spaces=spaces))
         if answer == EXHAUSTED:
             raise exhausted(sequence)
         if answer == DROPPED:
             raise ProgrammingError(f'relation "{sequence.name}" does not exist', sqlstate=UNDEFINED_TABLE)
         if not isinstance(answer, Drawn):
-            return None
+            return range(0)
+        values = answer.values
         if self._in_statement:
-            self._draws[sequence.id] = _Draw(
-                iter(answer.values[1:]), answer.ticket, total + answer.number, version, grants
-            )
-        return answer.first
+            self._draws[sequence.id] = _Draw(values[most:], answer.ticket, total + answer.number, version, grants)
+        return values[:most]
 
     def _key_spaces(self, sequence: Sequence) -> tuple[Space, ...]:
         """The lock space of the rows that the statement inserts, if the sequence gives their whole primary key."""
@@ -149,7 +151,7 @@ class OrderedSequences:
         if planned is None or planned.shape.kind != "INSERT" or not self._locks.waits:
             return ()
         store = self._engine.tables.get(planned.statement.written_table or "")
-        if store is None or (key := store.definition.primary_key) is None:
+        if store is None or store.definition.partition_key is not None or (key := store.definition.primary_key) is None:
             return ()
         return (rows_of(store),) if (store.name, *key.columns) == sequence.owned_by else ()
 
@@ -160,7 +162,7 @@ class OrderedSequences:
     def _give_back(self) -> None:
         while self._draws:
             sequence_id, draw = self._draws.popitem()
-            if unused := length_hint(draw.values):
+            if unused := len(draw.unused):
                 with suppress(ClusterError):
                     self._call(SequenceCall(self._locks.owner, sequence_id, unused, draw.ticket))
 

@@ -122,6 +122,12 @@ class StatementLocks(LockOwner):
             self.settle()  # The queued locks must not escalate instead.
             self._key_count, self._expects_many = self._key_count + count, True
 
+    def count_keys(self, count: int) -> bool:
+        """Count keys that are to be locked without `lock`, or return False if they could require an escalation."""
+        if fits := self._key_count + count <= self._most_keys:
+            self._key_count += count
+        return fits
+
     def _escalate(self, store: StoredTable, single: Need, are_new: bool, is_claim: bool) -> bool:
         """Lock all keys of a space if it is time, and return whether `single` may be released. A claim does not wait."""
         (space, keys, mode), is_expected, self._expects_many = single, self._expects_many, False

@@ -226,6 +226,52 @@ def test_a_bulk_statement_draws_exactly_its_values_at_once(cons, requests, kind)
     assert run(cons[1], "SELECT nextval('item_id_seq')") == [301]
 
 
+@pytest.mark.parametrize("kind", ["literals", "select", "executemany"])
+def test_the_values_of_many_rows_come_with_their_locks(cons, requests, kind):
+    one, two, _ = cons
+    eventually(lambda: not one.session.coordination.contested, "the DDL's table locks have ended")
+    run(one, "BEGIN")
+    requests.clear()
+    BULK[kind](one)
+    assert requests == [messages.DRAW]
+    run(two, "SET lock_timeout = 30")
+    for key in 1, 300:
+        with pytest.raises(exdbsql.OperationalError, match="lock timeout"):
+            run(two, "INSERT INTO item VALUES (?)", key)
+    run(two, "RESET lock_timeout")
+    one.rollback()
+    assert run(two, "INSERT INTO item VALUES (300) RETURNING id") == [300]
+
+
+def test_many_rows_wait_for_the_holder_of_one_of_their_keys(cons):
+    one, two, _ = cons
+    run(one, "BEGIN")
+    run(one, "INSERT INTO item VALUES (150)")
+    run(two, "SET lock_timeout = 30")
+    with pytest.raises(exdbsql.OperationalError, match="lock timeout"):
+        BULK["select"](two)
+
+
+def test_a_value_that_is_given_back_is_not_locked(cons, requests):
+    one, two, _ = cons
+    run(one, "BEGIN")
+    run(one, "INSERT INTO item SELECT CASE WHEN n > 0 THEN nextval('item_id_seq') END FROM generate_series(1, 5) n")
+    assert messages.GIVE_BACK in requests
+    run(two, "SET lock_timeout = '5s'")
+    assert run(two, "INSERT INTO item DEFAULT VALUES RETURNING id") == [6]
+
+
+def test_draws_bring_no_more_locks_than_a_transaction_may_keep(cons, requests):
+    one, locks = cons[0], cons[0].session.coordination
+    eventually(lambda: not locks.contested, "the DDL's table locks have ended")
+    locks._most_keys = 7
+    run(one, "BEGIN")
+    requests.clear()
+    for _ in range(3):
+        run(one, "INSERT INTO item (name) SELECT 'a' FROM generate_series(1, 3)")
+    assert requests == [messages.DRAW] * 3 + [messages.ACQUIRE]
+
+
 def test_a_long_insert_draws_exactly_the_values_of_each_batch(cons, requests):
     run(cons[0], "INSERT INTO item (name) SELECT 'a' FROM generate_series(1, 2100)")
     assert requests.count(messages.DRAW) <= 6  # A batch may span two of the leader's reservations.
