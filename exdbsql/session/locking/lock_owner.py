@@ -264,9 +264,14 @@ class LockOwner:
         finally:
             self.awaited = None
         answer, requests, outcome = result
-        self._record(cluster, requests if outcome == GRANTED else ())
-        for part in requests if outcome != GRANTED else ():  # a new leader has refused them
-            cluster.unlock(part)
+        for request in requests:
+            if not (held := self._held_keys(request.space, request.mode)).isdisjoint(request.keys):
+                # Undoing the draw must not release a key that the transaction has locked before.
+                request = LockRequest(self.owner, request.space, request.keys - held, request.mode)
+            if outcome == GRANTED:
+                self._record(cluster, [request])
+            else:  # a new leader has refused them
+                cluster.unlock(request)
         return answer
 
     def acquire_for_session(self, space: Space, key: Hashable, mode: int, *, waits: bool = True) -> bool:

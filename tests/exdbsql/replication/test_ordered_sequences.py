@@ -252,6 +252,21 @@ def test_many_rows_wait_for_the_holder_of_one_of_their_keys(cons):
         BULK["select"](two)
 
 
+@pytest.mark.parametrize("rows", [1, 3])
+def test_undoing_a_draw_keeps_an_earlier_lock_on_its_key(cons, rows):
+    one, two, _ = cons
+    for sql in "BEGIN", "INSERT INTO item VALUES (1)", "SAVEPOINT s":
+        run(one, sql)
+    with pytest.raises(exdbsql.IntegrityError):
+        run(one, "INSERT INTO item (name) SELECT 'a' FROM generate_series(1, ?)", rows)
+    run(one, "ROLLBACK TO s")
+    run(two, "SET lock_timeout = '5s'")
+    run(two, "INSERT INTO item VALUES (2)")
+    run(two, "SET lock_timeout = 100")
+    with pytest.raises(exdbsql.OperationalError, match="lock timeout"):
+        run(two, "INSERT INTO item VALUES (1)")
+
+
 def test_a_value_that_is_given_back_is_not_locked(cons, requests):
     one, two, _ = cons
     run(one, "BEGIN")
