@@ -6,15 +6,19 @@ import pytest
 
 from exdbsim.checks import Violation
 from exdbsim.sequence_world import SequenceWorld
+from exdbsim.serial_key_world import SerialKeyWorld
+from exdbsql.cluster.locks import messages
+from exdbsql.cluster.locks.client import LockClient
 from exdbsql.cluster.locks.sequences import SequenceServer
+from exdbsql.cluster.locks.table import LockTable
 from exdbsql.engine.txn.sequences import SequenceValues
 from exdbsql.replication.logged_sequences import ReplicatedSequences
 
 
-def counts_of(seeds):
+def counts_of(seeds, kind=SequenceWorld):
     counts = Counter()
     for seed in seeds:
-        world = SequenceWorld(seed)
+        world = kind(seed)
         world.run()
         counts += world.counts
     return counts
@@ -93,3 +97,38 @@ def test_a_broken_rule_is_detected(monkeypatch, rule, symptom):
     rule(monkeypatch.setattr)
     with pytest.raises(Violation, match=symptom):
         counts_of(range(200))
+
+
+@pytest.mark.parametrize("seeds", [range(3), pytest.param(range(3, 90), marks=pytest.mark.soak)], ids=["few", "many"])
+def test_draws_with_key_locks(seeds):
+    counts = counts_of(seeds, SerialKeyWorld)
+    assert counts["locked draws"] > len(seeds) and counts["busy draws"] > len(seeds)
+
+
+def locks_only_the_first_value(patch):
+    locks = messages.value_locks
+    patch(messages, "value_locks", lambda owner, spaces, values: locks(owner, spaces, values[:1]))
+
+
+def overlooks_holders(patch):
+    patch(LockTable, "are_free", lambda *_: True)
+
+
+def uses_the_locks_at_once(patch):
+    settle = LockClient._settle_call
+    patch(LockClient, "_settle_call", lambda *given: settle(*given[:-1], None if given[-1] is None else 0))
+
+
+def reclaims_only_single_keys(patch):
+    remember = LockClient._remember
+    patch(LockClient, "_remember", lambda self, held: remember(self, [one for one in held if len(one.keys) == 1]))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "rule", [locks_only_the_first_value, overlooks_holders, uses_the_locks_at_once, reclaims_only_single_keys]
+)
+def test_a_broken_key_lock_is_detected(monkeypatch, rule):
+    rule(monkeypatch.setattr)
+    with pytest.raises(Violation, match=r"two sessions hold|lacks the last commit"):
+        counts_of(range(100), SerialKeyWorld)

@@ -39,6 +39,7 @@ from exdbsim.reads import Leases, Reads, WildClocks
 from exdbsim.regrets import Regrets
 from exdbsim.repairs import Repairs
 from exdbsim.sequence_world import SequenceWorld
+from exdbsim.serial_key_world import SerialKeyWorld
 from exdbsim.sick_world import SickWorld
 from exdbsim.site_aborts import SiteAborts
 from exdbsim.staged_exchanges import StagedDurableExchanges, StagedExchanges
@@ -98,6 +99,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "places": lambda seed, trace: Cramped(seed, trace=trace, machine=MixedPlaces, disks=seed % 2 == 1),
     "locks": LockWorld,
     "sequences": SequenceWorld,
+    "serial-keys": SerialKeyWorld,
     "advisory": AdvisoryWatchWorld,
     "sick": SickWorld,
     "health": with_health,

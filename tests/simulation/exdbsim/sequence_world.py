@@ -93,9 +93,13 @@ class Session:
         self.world, self.node, self.owner = world, node, (node.id, number)
         self.incarnation, self.machine, self.host = node.incarnation, node.machine, world.hosts[node.id]
 
+    @property
+    def is_alive(self):
+        return self.node.up and self.node.incarnation == self.incarnation
+
     def later(self, action, longest_ms=60):
         def run():
-            if self.node.up and self.node.incarnation == self.incarnation:
+            if self.is_alive:
                 action()
                 self.host.service.flush()
                 self.world.turn(self.node)
@@ -274,11 +278,14 @@ class SequenceWorld(Leases):
         if not self.is_over:
             self.is_over = True
             self.run_until(self.now + 3000)
-            if self.level > 1 and len(self.alive()) > 1:
-                self.count_across_a_transfer()
-            if len(self.alive()) > 2:
-                self.count_beside_a_paused_leader()
+            self.check_without_faults()
             super().settle(forced)
+
+    def check_without_faults(self):
+        if self.level > 1 and len(self.alive()) > 1:
+            self.count_across_a_transfer()
+        if len(self.alive()) > 2:
+            self.count_beside_a_paused_leader()
 
     def count_across_a_transfer(self):
         session = Session(self, self.alive()[0], SESSIONS + 1)
