@@ -90,15 +90,15 @@ def _options_first(privileges: Mapping[tuple[str, str], Mapping[str, bool]]) -> 
         yield pair
 
 
-def _config(role: Role) -> Array | None:
-    return Array.of_elements(tuple(map("=".join, sorted(role.settings.items())))) if role.settings else None
+def _config(settings: Mapping[str, str]) -> Array | None:
+    return Array.of_elements(tuple(map("=".join, sorted(settings.items())))) if settings else None
 
 
 def pg_roles(source: CatalogSource) -> Rows:
     """The rows of ``pg_roles``."""
     for name, role in sorted(source.access.roles.items()):
         *flags, bypass = (attribute in role.attributes for attribute in ATTRIBUTES)
-        yield name, *flags, -1, _HIDDEN, role.valid_until, bypass, _config(role), role.id
+        yield name, *flags, -1, _HIDDEN, role.valid_until, bypass, _config(role.settings), role.id
 
 
 def pg_user(source: CatalogSource) -> Rows:
@@ -106,7 +106,7 @@ def pg_user(source: CatalogSource) -> Rows:
     for name, role in sorted(source.access.roles.items()):
         if role.login:
             flags = (one in role.attributes for one in ("createdb", "superuser", "replication", "bypassrls"))
-            yield name, role.id, *flags, _HIDDEN, role.valid_until, _config(role)
+            yield name, role.id, *flags, _HIDDEN, role.valid_until, _config(role.settings)
 
 
 def _verifier(source: CatalogSource, role: Role, keyring: Keyring) -> str | None:
@@ -165,4 +165,6 @@ def pg_default_acl(source: CatalogSource) -> Rows:
 
 def pg_db_role_setting(source: CatalogSource) -> Rows:
     """The rows of ``pg_db_role_setting``."""
-    return [(0, role.id, _config(role)) for role in source.access.roles.values() if role.settings]
+    rows = [(0, role.id, role.settings) for role in source.access.roles.values()]
+    rows += [(source.oid_of.database(name), 0, settings) for name, settings in source.dictionary.databases.items()]
+    return [(database, role, _config(settings)) for database, role, settings in rows if settings]

@@ -7,11 +7,11 @@ from exdbsql.schema.sqlstate import FEATURE_NOT_SUPPORTED, INVALID_PARAMETER_VAL
 
 
 def apply_settings(connection: Connection, options: str, application_name: str | None) -> None:
-    """`options` has libpq's syntax. It overrides the settings of the role, which override the defaults."""
-    of_role = _role_settings(connection)
+    """`options` has libpq's syntax. It overrides the settings of the role and database, which override the defaults."""
+    stored = _stored_settings(connection)
     hub_only = connection.execute("SELECT current_setting('hub_only', true)").fetchone() == ("on",)
     for name, value in client_defaults(hub_only=hub_only).items():
-        if name not in of_role:
+        if name not in stored:
             _set_if_known(connection, name, value)
     settings = dict(parse_options(options))
     if application_name is not None:
@@ -32,9 +32,13 @@ def _set_if_known(connection: Connection, name: str, value: str) -> None:
     connection.commit()
 
 
-def _role_settings(connection: Connection) -> set[str]:
+def _stored_settings(connection: Connection) -> set[str]:
     try:
-        rows = connection.execute("SELECT rolconfig FROM pg_catalog.pg_roles WHERE rolname = session_user")
+        rows = connection.execute(
+            "SELECT rolconfig FROM pg_catalog.pg_roles WHERE rolname = session_user UNION ALL "
+            "SELECT setconfig FROM pg_catalog.pg_db_role_setting JOIN pg_catalog.pg_database d ON d.oid = setdatabase "
+            "WHERE datname = current_database()"
+        )
     except (NotSupportedError, ProgrammingError) as error:
         if error.sqlstate in (FEATURE_NOT_SUPPORTED, UNDEFINED_COLUMN):
             raise NotSupportedError("the SQLAlchemy dialect needs a newer version of the server") from error

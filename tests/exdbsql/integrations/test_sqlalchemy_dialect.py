@@ -15,6 +15,7 @@ import sqlalchemy as sa
 from sqlalchemy.dialects import postgresql
 from sqlalchemy.ext.asyncio import create_async_engine
 
+import exdbsql
 from exdbsql.common.address import parse_target
 from exdbsql.integrations.sqlalchemy.targets import target_of, url_arguments
 
@@ -167,6 +168,17 @@ def test_options_override_the_role_which_overrides_the_defaults(service):
     assert settings("application_name=a") == ["wait", "a"]
     assert settings("options=-capplication_name=b") == ["optimistic", "b"]
     assert settings("options=-c row_locks=wait&application_name=c") == ["wait", "c"]
+
+
+def test_only_its_own_database_overrides_the_defaults(tmp_path):
+    with exdbsql.connect(tmp_path / "db") as con:
+        con.autocommit = True
+        con.execute("ALTER DATABASE db SET default_transaction_isolation = serializable")
+        con.execute("CREATE DATABASE other")
+        con.execute("ALTER DATABASE other SET row_locks = optimistic")
+    engine = sa.create_engine(f"exdbsql:///{tmp_path}/db", poolclass=sa.NullPool)
+    assert scalar(engine, "SHOW transaction_isolation") == "serializable"
+    assert scalar(engine, "SHOW row_locks") == "wait"
 
 
 def test_a_long_values_list_stays_one_statement():
