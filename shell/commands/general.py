@@ -68,7 +68,7 @@ def connect(context: Context, argument: str) -> None:
         raise CommandError(f"{error}{kept}") from error
     context.link.close()
     context.link = new
-    context.catalog.refresh(new)
+    context.catalog.invalidate()
     connection_info(context, "")
 
 

@@ -93,14 +93,14 @@ class CatalogKeeper:
         self._fetched_at = float("-inf")
         self._under_way = False
 
-    def refresh_if_stale(self, link: Link) -> None:
-        """Start a refresh if the cache is stale."""
-        if time.monotonic() - self._fetched_at > _STALE_AFTER_SECONDS:
-            self.refresh(link)
+    def invalidate(self) -> None:
+        """Mark the cache as stale. Only a prompt refreshes it, so a script fetches no names."""
+        self._fetched_at = float("-inf")
 
-    def refresh(self, link: Link) -> None:
-        """Start a refresh, unless one is under way or a transaction is open."""
-        if self._under_way or link.transaction_state != "idle":
+    def refresh_if_stale(self, link: Link) -> None:
+        """Start a refresh of a stale cache, unless one is under way or a transaction is open."""
+        is_fresh = time.monotonic() - self._fetched_at <= _STALE_AFTER_SECONDS
+        if is_fresh or self._under_way or link.transaction_state != "idle":
             return
         self._under_way = link.in_background(self._renew) is not None
 

@@ -74,7 +74,7 @@ def run_statement(context: Context, sql: str, where: str = "") -> Outcome:
         write = context.output.say if context.settings.format in HUMAN_FORMATS else context.output.complain
         write(f"Time: {seconds * 1000:.3f} ms")
     if result.tag.partition(" ")[0] in _CHANGES_NAMES:
-        context.catalog.refresh(context.link)
+        context.catalog.invalidate()
     if result.tag in ("SET", "RESET") and context.script is not None:
         from exdbsql.commands.syntax.control import SetVariable, parse_control  # loads the SQL parser
 

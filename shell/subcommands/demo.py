@@ -137,5 +137,5 @@ class _NodeCommands:
         context.link = context.link_to(link.url().replace(self._cluster.address(own), self._cluster.address(node)))
         if running:
             context.link.open()
-            context.catalog.refresh(context.link)
+            context.catalog.invalidate()
             connection_info(context, "")

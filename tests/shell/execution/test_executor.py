@@ -29,6 +29,16 @@ def test_several_statements_stop_at_the_first_error(bench):
     assert bench.complaints() == "ERROR 42601: no\n"
 
 
+def test_only_the_prompt_fetches_names_for_completion_after_ddl(bench, monkeypatch):
+    fetched = []
+    monkeypatch.setattr("exdbsql.shell.execution.catalog.fetch", fetched.append)
+    bench.server.answers["DROP TABLE t"] = FakeResult(tag="DROP TABLE")
+    for prompts in range(3):
+        assert bench.run("SELECT 1; DROP TABLE t; SELECT 1;") is Outcome.DONE  # A statement waits for a refresh.
+        assert len(fetched) == prompts
+        bench.context.catalog.refresh_if_stale(bench.context.link)
+
+
 def test_an_unfinished_string_is_an_error_with_a_place(bench):
     assert bench.run("SELECT 'a") is Outcome.FAILED
     complaints = bench.complaints()
