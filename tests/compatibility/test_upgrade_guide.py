@@ -18,7 +18,7 @@ pytestmark = pytest.mark.slow
 
 GUIDE = (released.ROOT / "docs" / "guide" / "upgrade.md").read_text(encoding="utf-8")
 NOTES = (released.ROOT / "docs" / "reference" / "upgrading.md").read_text(encoding="utf-8")
-STATUS, BACK_UP, ACTIVATE, SAVE, LOAD = re.findall(r"```sh\s+exdbsql (.*)", GUIDE)
+BACK_UP, STATUS, ACTIVATE, SAVE, LOAD = re.findall(r"```sh\s+exdbsql (.*)", GUIDE)
 CLIENT = Path(__file__).with_name("upgrade_client.py").read_text(encoding="utf-8")
 NODES = range(3)
 SCHEMA = """
@@ -139,11 +139,10 @@ def is_leader(cluster, node):
 )
 def test_upgrade(tmp_path, is_disk, choose):
     with loaded_cluster(tmp_path, is_disk) as (cluster, wait_for_commits):
+        assert "wrote upgrade.backup" in command(cluster, 0, BACK_UP)
         while remaining := set(NODES) - cluster.upgraded:
             node = choose(remaining, key=lambda node: is_leader(cluster, node))
             change_version(cluster, node, is_disk, wait_for_commits)
-            if len(cluster.upgraded) == 1:
-                assert "wrote upgrade.backup" in command(cluster, node, BACK_UP)
         command(cluster, node, ACTIVATE)
         assert "level 4 is active" in command(cluster, node, STATUS)
 

@@ -186,6 +186,9 @@ def test_the_deployment_guide(tmp_path):
         for host, old in before.items():
             assert served_certificates(machines, host) == [(machines.prod / host / "node.crt").read_text()] * 2 != old
         machines.follow(guide.pop("Add a node"))
+        machines.follow(guide.pop("Load balancing"))
+    for host in HOSTS:
+        assert b"sql.example.net" in ssl.PEM_cert_to_DER_cert((machines.prod / host / "node.crt").read_text())
     assert not guide
     logs = "".join(path.read_text() for path in tmp_path.glob("node*.log"))
     secrets = [(machines.prod / name).read_text().strip() for name in ("admin.password", "cluster.secret")]
