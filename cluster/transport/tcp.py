@@ -646,9 +646,10 @@ class TcpTransport:
             self._tell_why(peer, f"node {peer.node_id} refuses this node: {refusal.message}")
         elif refusal.reason == "site":
             peer.may_be_site = True
-        elif refusal.reason == "cluster" and len(peer.addresses()) > 1:
+        elif refusal.reason == "cluster":
+            self._say(f"node {peer.node_id} refuses this node: {refusal.message}", peer.node_id)
             # Another cluster may have taken over an outdated address.
-            self._acceptor.refused(replace(refusal, fatal=False))
+            self._acceptor.refused(replace(refusal, fatal=False) if len(peer.addresses()) > 1 else refusal)
         else:
             self._acceptor.refused(refusal)
 

@@ -19,6 +19,8 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
+_SAME_NODES = "copy the list `nodes` from the newest node's configuration to the others"
+
 identity_option = click.option("--identity", metavar="FILE", type=LocalPath(), help="Decrypt with this age key file.")
 timeline_option = click.option("--timeline", metavar="ID", help="Choose among the databases of an archive.")
 
@@ -111,6 +113,10 @@ def restore(
         raise click.UsageError("give either DIR or --config")
     destinations = [Destination(folder)] if folder else or_exit(lambda: list(map(_destination, configs)))
     nodes = [one.params for one in destinations if one.params is not None]
+    if len({tuple(member.qrank for member in params.nodes) for params in nodes}) > 1:
+        raise click.UsageError(
+            f"the configurations differ in their members or ranks, so they would not form one cluster; {_SAME_NODES}"
+        )
     members = {member for params in nodes for member in range(len(params.nodes))}
     chosen = token or secrets.token_hex(8)
     if not token and members != {params.nodeId for params in nodes}:
@@ -127,6 +133,8 @@ def restore(
         click.echo(f"wrote {destination.folder}")
     for left_out in sorted(set(info.nodes) - (members or {info.node_id if node is None else node})):
         warn(f"the LOCAL and DISTRIBUTED rows of node {left_out} were not restored; see --node")
+        if members:
+            warn(f"node {left_out} is not a member of the new cluster; to restore it too, {_SAME_NODES}")
     for params in nodes:
         if params.nodeId not in info.nodes:
             warn(f"the backup has no LOCAL or DISTRIBUTED rows of node {params.nodeId}")

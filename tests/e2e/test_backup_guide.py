@@ -1,5 +1,6 @@
 """Follows the backup section of docs/guide/failures.md with real processes, and tries the commands' other cases."""
 
+import re
 import shutil
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -119,6 +120,20 @@ def test_scheduled_backups_restore_separate_machines(cluster_folder):
         run(cluster_folder, f"{command} --token monday")
     with running(cluster_folder, popen=forked.Popen) as cluster, cluster.connect(2) as con:
         assert con.execute("SELECT id FROM scratch").fetchall() == [(2,)]
+
+
+def test_a_cluster_that_has_grown_needs_one_list_of_nodes(cluster_folder):
+    with running(cluster_folder, popen=forked.Popen) as cluster, cluster.connect(2) as con:
+        eventually(lambda: len(con.active_nodes()) == 3)
+        con.backup(cluster_folder / "b", all_nodes=True)
+    for node in NODES:
+        shutil.rmtree(cluster_folder / f"state{node}")
+    first = cluster_folder / "node0.toml"
+    first.write_text(re.sub(r".*addr.*\n]", "]", first.read_text()))  # as if node 2 had been added later
+    command = "exdbsql restore b -c node0.toml"
+    assert "copy the list `nodes`" in run(cluster_folder, f"{command} -c node1.toml -c node2.toml", code=2)
+    assert not list(cluster_folder.glob("state?"))
+    assert "node 2 is not a member of the new cluster" in run(cluster_folder, f"{command} --token monday")
 
 
 def test_beside_the_release(tmp_path):

@@ -252,6 +252,17 @@ def test_what_is_wrong_with_a_node_is_said_once_until_it_has_been_let_in(caplog:
     play(scenario)
 
 
+def test_a_node_of_another_cluster_logs_its_refusal_once(caplog):
+    async def scenario(start, ports):
+        a, b = await start(0), await start(1)
+        b.judge = lambda hello: Refusal("cluster", "the clusters differ")
+        a.transport.connect_to(1, b.addr)
+        await until(lambda: len(a.refusals) >= 3)
+        assert caplog.text.count("node 1 refuses this node: the clusters differ") == 1
+
+    play(scenario)
+
+
 def test_another_protocol_version_is_told() -> None:
     async def scenario(start: Callable[..., Awaitable[Owner]], ports: list[int]) -> None:
         a = await start(0)
