@@ -16,7 +16,7 @@ from exdbsql.engine.query.batches import compile_batch
 from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.queries.locking_clauses import locked_tables
-from exdbsql.engine.query.codegen.change_steps import assigned_columns
+from exdbsql.engine.query.codegen.change_steps import assigned_columns, has_before_triggers
 from exdbsql.engine.query.codegen.disk_reads import scanned_stores
 from exdbsql.engine.query.codegen.function import compile_on_demand, compile_statement, compile_stream
 from exdbsql.engine.query.codegen.partition_locks import LocksOf, partition_locks
@@ -158,6 +158,7 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         ),
         partition_locks=_partition_locks(bound, context, database),
         routes_rows=any(one.row.table.partition_key and not isinstance(one, Delete) for one in bound.changes),
+        may_skip_rows=any(one.conflict or has_before_triggers(one) for one in bound.changes if isinstance(one, Insert)),
         batch=fast_path(compile_batch, bound, len(context.slots), database),
         is_restartable=Lazy(partial(is_restartable, bound)),
         sequence_demand=Lazy(partial(sequence_demand, bound, database.dictionary)),

@@ -96,6 +96,7 @@ class PreparedStatement:
         table_locks: the weak locks that it takes, without those on partitions.
         partition_locks: the locks of each scan of a partitioned table.
         routes_rows: whether it may route rows to partitions.
+        may_skip_rows: whether an INSERT has ON CONFLICT or a trigger that may discard a row.
         batch: the change for many rows of parameters, if it has such a form.
         is_short: whether it finishes quickly and never blocks.
         sequence_demand: for a short change, the number of values that it takes, by sequence.
@@ -137,6 +138,7 @@ class PreparedStatement:
     table_locks: Lazy[TableLocks] = field(repr=False, default_factory=Lazy)
     partition_locks: Sequence[LocksOf] = field(repr=False, default=())
     routes_rows: bool = False
+    may_skip_rows: bool = False
     batch: Lazy[Batch] = field(repr=False, default_factory=Lazy)
     is_restartable: Lazy[bool] = field(repr=False, default_factory=Lazy)
     sequence_demand: Lazy[dict[SequenceDefinition, int]] = field(repr=False, default_factory=Lazy)

@@ -5,7 +5,7 @@ doubles its draws. Before it ends, it gives back what it has not used. It also d
 previous holder may have committed later values.
 
 Values for the primary key of the statement's table come with the locks on those keys, which saves a round trip. That
-requires the statement to take the whole draw at once, because a value that it gives back must not stay locked.
+requires the statement to take the whole draw at once and to skip no row, because an unused key must not stay locked.
 """
 
 from collections.abc import Callable
@@ -148,7 +148,12 @@ class OrderedSequences:
     def _key_spaces(self, sequence: Sequence) -> tuple[Space, ...]:
         """The lock space of the rows that the statement inserts, if the sequence gives their whole primary key."""
         planned = self._planned
-        if planned is None or planned.shape.kind != "INSERT" or not self._locks.waits:
+        if (
+            planned is None
+            or planned.shape.kind != "INSERT"
+            or planned.statement.may_skip_rows
+            or not self._locks.waits
+        ):
             return ()
         store = self._engine.tables.get(planned.statement.written_table or "")
         if store is None or store.definition.partition_key is not None or (key := store.definition.primary_key) is None:

@@ -267,6 +267,20 @@ def test_undoing_a_draw_keeps_an_earlier_lock_on_its_key(cons, rows):
         run(two, "INSERT INTO item VALUES (1)")
 
 
+@pytest.mark.parametrize("rows", ["('a')", "('a'), ('b')"])
+@pytest.mark.parametrize("clause", ["ON CONFLICT DO NOTHING", ""])
+def test_the_key_of_a_skipped_row_is_not_locked(cons, rows, clause):
+    one, two, _ = cons
+    run(one, "INSERT INTO item VALUES (1, 'old')")
+    if not clause:
+        run(one, "CREATE FUNCTION skip() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'")
+        everywhere(cons, "CREATE TRIGGER skip BEFORE INSERT ON item FOR EACH ROW EXECUTE FUNCTION skip()")
+    run(one, "BEGIN")
+    run(one, f"INSERT INTO item (name) VALUES {rows} {clause}")
+    run(two, "SET lock_timeout = '5s'")
+    assert run(two, "UPDATE item SET name = 'new' WHERE id = 1 RETURNING id") == [1]
+
+
 def test_a_value_that_is_given_back_is_not_locked(cons, requests):
     one, two, _ = cons
     run(one, "BEGIN")
