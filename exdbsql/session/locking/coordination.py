@@ -81,6 +81,8 @@ class SessionCoordination(SessionLocks):
         self._watch: AdvisoryWatch | None = None
         self._settings = settings
         self._notice = notice
+        if database.replication is not None:
+            self._wait_member = database.replication.wait_member
         self.conflicts = database.statistics.conflicts
         self.use_database("")
 

@@ -27,7 +27,14 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.monitoring.statistics import DatabaseCounters
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, Error, OperationalError
-from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, EXPLICIT, IMPLICIT, PROBE, TableLocks
+from exdbsql.schema.isolation.lock_modes import (
+    ACCESS_SHARE_LOCK,
+    EXPLICIT,
+    IMPLICIT,
+    PROBE,
+    ROW_EXCLUSIVE_LOCK,
+    TableLocks,
+)
 from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.locking.lock_manager import LockManager, Locks
@@ -114,20 +121,27 @@ class LockOwner:
         self._holder = manager.weak.holders[self.owner] = WeakHolder(self.owner)
         self.weak, self.contested = self._holder.entries, manager.weak.contested
         self.on_wait: Callable[[], None] = lambda: None
+        self._wait_member: Callable[[], None] = lambda: None
         self.while_waiting: Callable[[], None] | None = None
 
     def _held_keys(self, space: Space, mode: int) -> set[Hashable]:
         """The keys that the transaction has acquired in exactly this mode."""
         return self._held.get(space, {}).get(mode, set())
 
-    def enter_epoch(self) -> None:
-        """Make the transaction depend on the current lock epoch. A node that has none first asks the leader."""
+    def enter_epoch(self, wanted: TableLocks = frozenset()) -> None:
+        """Make the transaction depend on the current lock epoch. A node that has none first asks the leader.
+
+        If `wanted` are the locks of a replicated write, a starting node waits for its cluster. Without an epoch, the
+        write would wait later, and then fail at its commit.
+        """
         cluster = self.manager.cluster
         if self.epoch is not None or cluster is None:
             return
         client = cluster.client
         if client.epoch == NO_EPOCH or client.has_ended(client.epoch):
             with suppress(ClusterError):
+                if any(mode == ROW_EXCLUSIVE_LOCK and self._is_replicated(table) for table, mode in wanted):
+                    self._wait_member()
                 cluster.require_quorum()
                 self._reach_leader()
         self.active, self._epoch_client, self.epoch = True, client, client.epoch
@@ -156,7 +170,7 @@ class LockOwner:
         if not self.manager.is_standalone and self.epoch is None and self.waits:
             for table, mode in wanted:
                 if mode != ACCESS_SHARE_LOCK and self._is_replicated(table):
-                    self.enter_epoch()
+                    self.enter_epoch(wanted)
                     break
         self.active = True
         self.weak[wanted] = None

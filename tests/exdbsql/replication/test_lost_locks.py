@@ -1,6 +1,7 @@
 """A lock on one row guards other rows: it excludes others, or its holder does not commit (R16)."""
 
 from concurrent.futures import ThreadPoolExecutor
+from threading import Event
 
 import pytest
 from paused_node import drop_lock_channel, paused
@@ -81,6 +82,29 @@ def test_no_holder_commits_after_others_have_held_its_locks(cluster, connect, mo
     assert [outcome(con, book) for con in holders] == ["40001"] * len(locks)
     assert [connect(node).execute("TABLE passenger").fetchall() for node in (0, 1)] == [[], []]
     assert [outcome(reader, book), outcome(holders[0], f"BEGIN; {locks[0]}; {book}")] == ["done", "done"]
+
+
+def test_a_write_that_is_prepared_before_the_first_quorum_commits(tmp_path, monkeypatch):
+    sql, waits = "INSERT INTO flight VALUES (1, 0)", Event()
+
+    def write(con):
+        run(con, "SET row_locks = wait; BEGIN ISOLATION LEVEL READ COMMITTED")
+        con.session.plan(sql)
+        return outcome(con, f"{sql}; COMMIT")
+
+    with nodes(tmp_path, (1, 0), SCHEMA, is_disk=True) as made, ThreadPoolExecutor() as pool:
+        run(made.connect(1), "SET row_locks = wait; INSERT INTO flight VALUES (0, 0)")
+        made.crash(1)
+        eventually(lambda: not made.node(0)._runtime.locks.service.may_hold_locks(1), "the end of its epoch")
+        run(made.connect(0), "INSERT INTO flight VALUES (2, 0)")
+        made.crash(0)
+        made.start(1)
+        con, wait_ready = made.connect(1), made.node(1).wait_ready
+        monkeypatch.setattr(made.node(1), "wait_ready", lambda timeout: waits.set() or wait_ready(timeout))
+        writing = pool.submit(write, con)
+        assert waits.wait(DEADLINE_S)
+        made.start(0)
+        assert writing.result() == "done"
 
 
 def test_local_rows_are_guarded_too(cluster, connect):
