@@ -27,14 +27,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.monitoring.statistics import DatabaseCounters
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, Error, OperationalError
-from exdbsql.schema.isolation.lock_modes import (
-    ACCESS_SHARE_LOCK,
-    EXPLICIT,
-    IMPLICIT,
-    PROBE,
-    ROW_EXCLUSIVE_LOCK,
-    TableLocks,
-)
+from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, EXPLICIT, IMPLICIT, PROBE, TableLocks
 from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.locking.lock_manager import LockManager, Locks
@@ -128,11 +121,11 @@ class LockOwner:
         """The keys that the transaction has acquired in exactly this mode."""
         return self._held.get(space, {}).get(mode, set())
 
-    def enter_epoch(self, wanted: TableLocks = frozenset()) -> None:
+    def enter_epoch(self, *, awaits_start: bool = False) -> None:
         """Make the transaction depend on the current lock epoch. A node that has none first asks the leader.
 
-        If `wanted` are the locks of a replicated write, a starting node waits for its cluster. Without an epoch, the
-        write would wait later, and then fail at its commit.
+        With `awaits_start`, a starting node waits for its cluster. A statement that writes or locks replicated rows
+        would otherwise wait later, and its commit would fail for lack of an epoch.
         """
         cluster = self.manager.cluster
         if self.epoch is not None or cluster is None:
@@ -140,7 +133,7 @@ class LockOwner:
         client = cluster.client
         if client.epoch == NO_EPOCH or client.has_ended(client.epoch):
             with suppress(ClusterError):
-                if any(mode == ROW_EXCLUSIVE_LOCK and self._is_replicated(table) for table, mode in wanted):
+                if awaits_start:
                     self._wait_member()
                 cluster.require_quorum()
                 self._reach_leader()
@@ -170,7 +163,7 @@ class LockOwner:
         if not self.manager.is_standalone and self.epoch is None and self.waits:
             for table, mode in wanted:
                 if mode != ACCESS_SHARE_LOCK and self._is_replicated(table):
-                    self.enter_epoch(wanted)
+                    self.enter_epoch(awaits_start=True)
                     break
         self.active = True
         self.weak[wanted] = None

@@ -84,13 +84,14 @@ def test_no_holder_commits_after_others_have_held_its_locks(cluster, connect, mo
     assert [outcome(reader, book), outcome(holders[0], f"BEGIN; {locks[0]}; {book}")] == ["done", "done"]
 
 
-def test_a_write_that_is_prepared_before_the_first_quorum_commits(tmp_path, monkeypatch):
-    sql, waits = "INSERT INTO flight VALUES (1, 0)", Event()
+@pytest.mark.parametrize("sql", ["INSERT INTO flight VALUES (1, 0)", "SELECT FROM flight FOR UPDATE"])
+def test_a_statement_that_is_prepared_before_the_first_quorum_commits(tmp_path, monkeypatch, sql):
+    waits = Event()
 
     def write(con):
         run(con, "SET row_locks = wait; BEGIN ISOLATION LEVEL READ COMMITTED")
         con.session.plan(sql)
-        return outcome(con, f"{sql}; COMMIT")
+        return outcome(con, f"{sql}; INSERT INTO flight VALUES (3, 0); COMMIT")
 
     with nodes(tmp_path, (1, 0), SCHEMA, is_disk=True) as made, ThreadPoolExecutor() as pool:
         run(made.connect(1), "SET row_locks = wait; INSERT INTO flight VALUES (0, 0)")
