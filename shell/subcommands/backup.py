@@ -113,7 +113,8 @@ def restore(
         raise click.UsageError("give either DIR or --config")
     destinations = [Destination(folder)] if folder else or_exit(lambda: list(map(_destination, configs)))
     nodes = [one.params for one in destinations if one.params is not None]
-    if len({tuple(member.qrank for member in params.nodes) for params in nodes}) > 1:
+    ranks = {tuple(member.qrank for member in params.nodes) for params in nodes if not params.hub_only}
+    if len(ranks) > 1:  # A site has its own list, and joins later.
         raise click.UsageError(
             f"the configurations differ in their members or ranks, so they would not form one cluster; {_SAME_NODES}"
         )
@@ -134,8 +135,13 @@ def restore(
     for left_out in sorted(set(info.nodes) - (members or {info.node_id if node is None else node})):
         warn(f"the LOCAL and DISTRIBUTED rows of node {left_out} were not restored; see --node")
         if members:
-            warn(f"node {left_out} is not a member of the new cluster; to restore it too, {_SAME_NODES}")
+            warn(
+                f"node {left_out} is not a member of the new cluster; a site joins with ALTER CLUSTER JOIN; "
+                f"to restore another node, {_SAME_NODES}"
+            )
     for params in nodes:
+        if ranks and tuple(member.qrank for member in params.nodes) not in ranks:
+            warn(f"the hub will refuse site {params.nodeId} until you run ALTER CLUSTER JOIN on the site")
         if params.nodeId not in info.nodes:
             warn(f"the backup has no LOCAL or DISTRIBUTED rows of node {params.nodeId}")
 

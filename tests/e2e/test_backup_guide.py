@@ -136,6 +136,15 @@ def test_a_cluster_that_has_grown_needs_one_list_of_nodes(cluster_folder):
     assert "node 2 is not a member of the new cluster" in run(cluster_folder, f"{command} --token monday")
 
 
+def test_a_hub_is_restored_with_its_sites(tmp_path):
+    with exdbsql.connect(tmp_path / "old") as con:
+        con.backup(tmp_path / "b")
+    run(tmp_path, "exdbsql init chain --sites north")
+    printed = run(tmp_path, "exdbsql restore b -c chain/hub/node.toml -c chain/north/node.toml")
+    assert re.findall(r"site (\d) until you run ALTER CLUSTER JOIN", printed) == ["1"]
+    assert len(list(tmp_path.glob("chain/*/state/node-?"))) == 2
+
+
 def test_beside_the_release(tmp_path):
     released.run(
         "c = exdbsql.connect(sys.argv[1]); c.execute('CREATE TABLE a (b int)'); c.commit()", tmp_path / "alone"
