@@ -144,6 +144,11 @@ class Manifest(BaseModel):
         InitPlan(self.nodes_per_machine, self.sql_port, self.cluster_port, self.name, http_port=self.http_port).check()
         return host
 
+    def common_names(self) -> list[str]:
+        """The additional names that all voters have, such as a load balancer's. Those of a single voter may be its own."""
+        first, *others = (self.alt_names.get(self.hosts[voter], []) for voter in self.voters)
+        return [name for name in first if others and all(name in names for names in others)]
+
     def set_alt_names(self, host: str, names: Sequence[str]) -> None:
         if names:
             self.alt_names[host] = [_checked_host(name) for name in names]
@@ -254,8 +259,9 @@ def add_host(
     Raises InterfaceError or OSError. The manifest changes last, so a failed call can be repeated.
     """
     manifest, authority = open_deployment(folder)
+    common_names = [] if is_site else manifest.common_names()
     host = manifest.add(host, is_site)
-    manifest.set_alt_names(host, alt_names)
+    manifest.set_alt_names(host, alt_names or common_names)
     shared = {name: read_text(folder / name) for name in _SHARED}
     if is_site:
         if schedules is None and not (folder / _SCHEDULES).exists():

@@ -78,6 +78,15 @@ def test_renewal_changes_only_certificates_and_keeps_alternative_names(folder):
     verify(folder / "a.example", x509.DNSName("sql.example"))
 
 
+def test_a_new_node_gets_the_names_that_all_others_have(folder):
+    run("certs", folder, "--alt-name", "sql.example")
+    run("certs", folder, "--host", "a.example", "--alt-name", "sql.example", "--alt-name", "own.example")
+    run("add-node", folder, "--host", "d.example")
+    certificate = x509.load_pem_x509_certificate((folder / "d.example/node.crt").read_bytes())
+    names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    assert names.get_values_for_type(x509.DNSName) == ["d.example", "sql.example"]
+
+
 def test_renewal_replaces_a_missing_key(folder):
     (folder / "a.example/node.key").unlink()
     assert "a.example/node.key" in run("certs", folder)
