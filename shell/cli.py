@@ -43,7 +43,11 @@ def main() -> None:
 @click.option("--add", metavar="HOST", help="Write the certificate and the other files of a new node.")
 @click.option("--host", metavar="HOST", help="Renew only this host's certificate.")
 @click.option(
-    "--alt-name", "alt_names", multiple=True, metavar="NAME", help="Another name or address of the host; repeatable."
+    "--alt-name",
+    "alt_names",
+    multiple=True,
+    metavar="NAME",
+    help="Replace the additional names or addresses; repeatable.",
 )
 @click.option("--days", default=365, show_default=True, type=click.IntRange(1, 3650), help="Period of validity.")
 def certs(folder: Path, add: str | None, host: str | None, alt_names: tuple[str, ...], days: int) -> None:

@@ -145,7 +145,10 @@ class Manifest(BaseModel):
         return host
 
     def common_names(self) -> list[str]:
-        """The additional names that all voters have, such as a load balancer's. Those of a single voter may be its own."""
+        """The additional names that all voters have, such as a load balancer's.
+
+        The list is empty with one voter, whose own names cannot be told from shared ones.
+        """
         first, *others = (self.alt_names.get(self.hosts[voter], []) for voter in self.voters)
         return [name for name in first if others and all(name in names for names in others)]
 
@@ -261,7 +264,7 @@ def add_host(
     manifest, authority = open_deployment(folder)
     common_names = [] if is_site else manifest.common_names()
     host = manifest.add(host, is_site)
-    manifest.set_alt_names(host, alt_names or common_names)
+    manifest.set_alt_names(host, [*dict.fromkeys([*common_names, *alt_names])])
     shared = {name: read_text(folder / name) for name in _SHARED}
     if is_site:
         if schedules is None and not (folder / _SCHEDULES).exists():
@@ -296,7 +299,8 @@ def renew(folder: Path, host: str | None, alt_names: Sequence[str], days: int) -
     for name in hosts:
         if name not in manifest.hosts:
             raise invalid(f"host {name} is not one of {', '.join(manifest.hosts)}", "Use --add for a new node.")
-        manifest.set_alt_names(name, alt_names)
+        if host is not None or not manifest.confines(name):  # A confined site must not pass for the hub's proxy.
+            manifest.set_alt_names(name, alt_names)
         key_path = folder / name / "node.key"
         if key_path.exists():
             key = read_text(key_path)

@@ -39,6 +39,11 @@ def parameters(host_folder):
     return params
 
 
+def certified_names(host_folder):
+    extensions = x509.load_pem_x509_certificate((host_folder / "node.crt").read_bytes()).extensions
+    return extensions.get_extension_for_class(x509.SubjectAlternativeName).value.get_values_for_type(x509.DNSName)
+
+
 def verify(host_folder, name):
     ca, own = (x509.load_pem_x509_certificate((host_folder / file).read_bytes()) for file in ("ca.crt", "node.crt"))
     PolicyBuilder().store(Store([ca])).build_server_verifier(name).verify(own, [])
@@ -81,10 +86,17 @@ def test_renewal_changes_only_certificates_and_keeps_alternative_names(folder):
 def test_a_new_node_gets_the_names_that_all_others_have(folder):
     run("certs", folder, "--alt-name", "sql.example")
     run("certs", folder, "--host", "a.example", "--alt-name", "sql.example", "--alt-name", "own.example")
-    run("add-node", folder, "--host", "d.example")
-    certificate = x509.load_pem_x509_certificate((folder / "d.example/node.crt").read_bytes())
-    names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    assert names.get_values_for_type(x509.DNSName) == ["d.example", "sql.example"]
+    run("add-node", folder, "--host", "d.example", "--alt-name", "new.example")
+    run("add-node", folder, "--host", "e.example")
+    assert certified_names(folder / "d.example") == ["d.example", "sql.example", "new.example"]
+    assert certified_names(folder / "e.example") == ["e.example", "sql.example"]
+
+
+def test_a_name_of_a_single_hub_goes_neither_to_confined_sites_nor_to_a_new_voter(tmp_path):
+    run("init", "--hosts", "hub", "--sites", "north", "--confined", tmp_path)
+    run("certs", tmp_path, "--alt-name", "sql.example")
+    run("add-node", tmp_path, "--host", "second")
+    assert [host for host in ("hub", "north", "second") if "sql.example" in certified_names(tmp_path / host)] == ["hub"]
 
 
 def test_renewal_replaces_a_missing_key(folder):
