@@ -11,7 +11,7 @@ from examples import local_cluster, loopback
 
 @contextmanager
 def postgresql() -> Iterator[str]:
-    server = PostgresServer(loopback.free_ports(1)[0], ["timezone=UTC"])
+    server = PostgresServer(loopback.free_ports(1)[0], ["timezone=UTC"])  # exdbsql's default
     try:
         yield server.address
     finally:
