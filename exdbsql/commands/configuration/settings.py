@@ -3,6 +3,7 @@
 :mod:`exdbsql.commands.configuration.setting_definitions` lists the settings.
 """
 
+import logging
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import lru_cache
@@ -24,6 +25,8 @@ from exdbsql.schema.model.access import SUPERUSER, denied
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.values.date_style import DateStyle, parse_date_style
 from exdbsql.schema.values.session_zone import parse_zone
+
+log = logging.getLogger("exdbsql")
 
 T = TypeVar("T")
 
@@ -293,7 +296,8 @@ def usable_settings(stored: Mapping[str, str]) -> dict[str, str]:
     for name, value in stored.items():
         try:
             Settings().set(name, value)
-        except Error:
+        except Error as error:
+            log.warning('ignoring the stored setting "%s": %s', name, error.message)
             del usable[name]
     return usable
 

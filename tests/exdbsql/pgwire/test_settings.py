@@ -94,9 +94,10 @@ def test_tuning_settings_have_postgresql_s_definitions(conninfo):
         assert sorted(ours.execute(query, [[*TUNING]])) == sorted(theirs.execute(query, [[*TUNING]]))
 
 
-def test_stored_settings_of_other_versions():
+def test_stored_settings_of_other_versions(caplog):
     assert usable_settings({"join_collapse_limit": "0", "jit": "off", "a.b": "x"}) == {"jit": "off", "a.b": "x"}
     assert usable_settings({"timezone": "Not/Installed", "role": "ann"}) == {"role": "ann"}
+    assert 'ignoring the stored setting "timezone"' in caplog.text
 
 
 def test_bytea_output(pg):
