@@ -143,6 +143,8 @@ def test_upgrade(tmp_path, is_disk, choose):
         while remaining := set(NODES) - cluster.upgraded:
             node = choose(remaining, key=lambda node: is_leader(cluster, node))
             change_version(cluster, node, is_disk, wait_for_commits)
+            if len(cluster.upgraded) == 1:
+                assert "wrote upgrade.backup" in command(cluster, node, BACK_UP)
         command(cluster, node, ACTIVATE)
         assert "level 4 is active" in command(cluster, node, STATUS)
 
