@@ -1,5 +1,6 @@
 """An S3 server. `make test-object-store` runs these tests in a network namespace that has only loopback."""
 
+import itertools
 import os
 import signal
 import socket
@@ -10,16 +11,18 @@ import pytest
 
 from waiting import eventually
 
-PORT = 9000
+# Each server has its own port. The client retries the parts of an interrupted upload in the background, and every
+# rclone numbers its uploads from 1. On the same port, such a part would replace one of the next test's upload.
+PORTS = itertools.count(9000)
 ACCESS_KEY, SECRET_KEY = "test-access", "test-secret"
 
 
 class S3:
-    def __init__(self, process):
-        self.process = process
+    def __init__(self, process, port):
+        self.process, self.port = process, port
 
     def url(self, name):
-        return f"s3://backups/{name}?endpoint=http://127.0.0.1:{PORT}"
+        return f"s3://backups/{name}?endpoint=http://127.0.0.1:{self.port}"
 
     @contextmanager
     def paused(self):
@@ -31,9 +34,9 @@ class S3:
             self.process.send_signal(signal.SIGCONT)
 
 
-def is_listening():
+def is_listening(port):
     with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", PORT)) == 0
+        return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
 @pytest.fixture
@@ -46,11 +49,12 @@ def s3(request, tmp_path, monkeypatch):
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", ACCESS_KEY)
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", SECRET_KEY)
     (tmp_path / "s3/backups").mkdir(parents=True)
-    options = ["--addr", f"127.0.0.1:{PORT}", "--auth-key", f"{ACCESS_KEY},{SECRET_KEY}", "--config", os.devnull]
+    port = next(PORTS)
+    options = ["--addr", f"127.0.0.1:{port}", "--auth-key", f"{ACCESS_KEY},{SECRET_KEY}", "--config", os.devnull]
     options += getattr(request, "param", [])
     with subprocess.Popen(["rclone", "serve", "s3", tmp_path / "s3", "--quiet", *options]) as process:
         try:
-            eventually(is_listening)
-            yield S3(process)
+            eventually(lambda: is_listening(port))
+            yield S3(process, port)
         finally:
             process.kill()
