@@ -112,7 +112,7 @@ HEADLINES = [
         "PostgreSQL",
         "statements",
         "",
-        "100 statements on 200,000 rows, CPU time",
+        "Eight kinds of statements on 200,000 rows, CPU time",
     ),
     Headline("Loading with INSERT ... SELECT", "PostgreSQL", "memory", ": Load"),
     Headline("GIN and GiST indexes", "PostgreSQL", "search"),
