@@ -14,7 +14,7 @@ import work
 import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.query.dictionary import Dictionary
 
 SIZES = (10_000, 100_000, 1_000_000, 5_000_000)
 OPEN = (1, 100, 10_000)

@@ -44,7 +44,7 @@ if TYPE_CHECKING:
         paramstyle,
         threadsafety,
     )
-    from exdbsql.schema.dictionary import Dictionary
+    from exdbsql.engine.query.dictionary import Dictionary
     from exdbsql.schema.errors import (
         BusyError,
         ClusterError,

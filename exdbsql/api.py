@@ -31,6 +31,7 @@ from exdbsql.database.startup_schema import load_startup_schema, split_seed
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.placement.settings import StorageSettings
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.replication.cluster_seed import ClusterSeed
 from exdbsql.replication.damaged_start import has_other_voters
 from exdbsql.replication.exchange_store import ClusterExchangeStore
@@ -42,7 +43,6 @@ from exdbsql.replication.site_commands import SiteCommands
 from exdbsql.replication.storage_health import repairs_itself, storage_state
 from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.ddl.files import canonical
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import (
     InterfaceError,
     InternalError,

@@ -2,7 +2,6 @@
 
 from typing import Any
 
-from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.errors import ProgrammingError, ProtocolError
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA
 from exdbsql.schema.model.access import INITIAL_ACCESS, access_from_wire, access_to_wire
@@ -77,7 +76,7 @@ def visible_parts_to_wire(dictionary: Dictionary) -> dict[str, Any]:
     }
 
 
-def dictionary_from_wire(packed: Any) -> Dictionary:
+def dictionary_from_wire(new: type[Dictionary], packed: Any) -> Dictionary:
     """The dictionary that `dictionary_to_wire` gave; ProtocolError where `packed` is none."""
     try:
         packed = packed.get("extended", packed)
@@ -92,7 +91,7 @@ def dictionary_from_wire(packed: Any) -> Dictionary:
         routines = map(routines_from_wire, packed.get("routines", ()))
         triggers = map(triggers_from_wire, packed.get("triggers", ()))
         optional: dict[str, Any] = {part: part_from_wire(part, packed.get(part, ())) for part in OPTIONAL_PARTS}
-        made = new_dictionary(
+        made = new(
             **optional,
             extensions=PersistentMap({one.name: one for one in map(Extension._make, packed.get("extensions", ()))}),
             routines=PersistentMap({group[0].name: group for group in routines}),

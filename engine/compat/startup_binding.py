@@ -7,8 +7,6 @@ from exdbsql.engine.query.bound.creation import field_call_edits
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.explicit import casts_select
 from exdbsql.engine.query.bound.literals import date_edits, marked_names
-from exdbsql.schema.bound.changes import Changes
-from exdbsql.schema.bound.refs import Ref
 from exdbsql.schema.changes.alter_changes import with_typed_constants
 from exdbsql.schema.changes.composite_changes import require_no_constructors
 from exdbsql.schema.changes.replica_identity import ignoring_identities
@@ -18,6 +16,7 @@ from exdbsql.schema.ddl.resolution import is_contested
 from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import Edits, string_elements
+from exdbsql.schema.model.refs import Changes, Ref
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.table import View
 from exdbsql.schema.model.triggers import Trigger

@@ -7,7 +7,6 @@ from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.explicit import explicit_text
 from exdbsql.engine.query.bound.printer import Printer, dotted
 from exdbsql.engine.query.semantics.scope import Source
-from exdbsql.schema.bound.changes import Changes
 from exdbsql.schema.bound.refs import database_of
 from exdbsql.schema.changes.dependents import bound_texts, printed_for
 from exdbsql.schema.lexer.identifiers import quote_name
@@ -15,6 +14,7 @@ from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import tokenize
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import Edits, replaced
+from exdbsql.schema.model.refs import Changes
 from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.model.stored_calls import calls_in
 from exdbsql.schema.model.table import Table

@@ -54,7 +54,7 @@ class SnapshotCatalog(SessionCatalog):
     """A live view of the database, in which private tables stand for those that a transaction cannot read."""
 
     def __init__(self, transaction: Transaction) -> None:
-        super().__init__(transaction._database, no_temporary_tables())
+        super().__init__(transaction._database, no_temporary_tables(transaction._database.dictionary))
         self.transaction = transaction
         self._own: dict[str, tuple[object, StoredTable]] = {}
 

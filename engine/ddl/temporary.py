@@ -17,7 +17,6 @@ from exdbsql.engine.ddl.private_catalog import execute_privately, with_tables
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.catalogs import (
-    NO_DEFINITIONS,
     PrivateCatalog,
     no_temporary_tables,
 )
@@ -37,6 +36,7 @@ from exdbsql.schema.changes.temporary_objects import (
 )
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import is_temporary_name, temporary_name
+from exdbsql.schema.model.access import INITIAL_ACCESS
 from exdbsql.schema.model.access_actions import GrantPrivileges, SetOwner
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
@@ -176,7 +176,9 @@ def execute_temporary(
         ProgrammingError: it does not fit them.
         IntegrityError: rows do not fit.
     """
-    before = (temporary or no_temporary_tables()).over(transaction.catalog or transaction._database)
+    before = (temporary or no_temporary_tables(transaction._database.dictionary)).over(
+        transaction.catalog or transaction._database
+    )
     assert before.permanent is not None
     return _executed(transaction, before, statement, before.permanent.seen)
 
@@ -249,7 +251,7 @@ def rows_to_forget(temporary: PrivateCatalog) -> list[StoredTable]:
 
 def without_objects(temporary: PrivateCatalog) -> PrivateCatalog:
     """The temporary tables, without views, sequences and routines."""
-    own = temporary.dictionary.changed(views={}, sequences={}, routines={}, triggers={}, access=NO_DEFINITIONS.access)
+    own = temporary.dictionary.changed(views={}, sequences={}, routines={}, triggers={}, access=INITIAL_ACCESS)
     return replace(temporary, base=own, dictionary=own)
 
 

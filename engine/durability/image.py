@@ -32,6 +32,7 @@ from exdbsql.engine.mvcc.dots.dot_blocks import Block, dots_in
 from exdbsql.engine.mvcc.dots.dot_moves import open_dots, saved_dots, space_of_dots
 from exdbsql.engine.mvcc.places import open_saved, saved_rows
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import key_from_wire
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
@@ -182,7 +183,7 @@ def _load_head(database: "Database", format_version: int, position: int, definit
         raise ValueError(f"it has format {format_version}, this version reads {FORMAT}")
     if definitions is not None:
         with database.commit_lock:
-            adopt(database, dictionary_from_wire(definitions))
+            adopt(database, dictionary_from_wire(new_dictionary, definitions))
             database.head = (database.head[0], position)
 
 

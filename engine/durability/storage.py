@@ -22,7 +22,7 @@ from exdbsql.engine.durability.table_files import capture, close_disk, open_disk
 from exdbsql.engine.log.redo import Redo, read
 from exdbsql.engine.log.wal import WriteAheadLog
 from exdbsql.engine.placement.settings import StorageSettings
-from exdbsql.schema.dictionary import new_dictionary
+from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.codec import pack, unpack

@@ -85,7 +85,8 @@ class Reader:
 
     def _commits(self, segment: Segment, file: IO[bytes]) -> Iterator[tuple[Commit, Dictionary]]:
         if self._source != (source := (segment.path, segment.start)):
-            self._definitions, self._offset, self._source = segment.definitions(file), segment.body, source
+            self._definitions = segment.definitions(self._history.new_dictionary, file)
+            self._offset, self._source = segment.body, source
         for commit in read_commits(file, self._offset, segment.size):
             if commit.delta:
                 self._definitions = definitions_after(self._definitions, commit)

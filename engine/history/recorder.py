@@ -94,6 +94,7 @@ class History:
         self.announced: tuple[Mark, bool, str] | None = None
         self.missed: object = None
         self._database: RecordedDatabase = proxy(database)
+        self.new_dictionary = database.dictionary.new
         self.files = SegmentFiles()
         self.writer = Writer(self._database, self.files)
         self._readers: dict[str, Callable[[Segment], bool] | None] = {}

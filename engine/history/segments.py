@@ -63,10 +63,10 @@ class Segment(NamedTuple):
         """Whether replicated commits are missing before it, because the node has caught up from a snapshot."""
         return self.follows != self.start.number
 
-    def definitions(self, file: IO[bytes]) -> Dictionary:
+    def definitions(self, new: type[Dictionary], file: IO[bytes]) -> Dictionary:
         """Read the definitions at its start."""
         _, (_, data, _) = read_frames(file, 0, self.body)
-        return dictionary_from_wire(unpack(data))
+        return dictionary_from_wire(new, unpack(data))
 
 
 class SegmentFiles:

@@ -20,7 +20,6 @@ from weakref import WeakKeyDictionary
 
 from exdbsql.engine.mvcc.tables.catalog import Catalog, Definitions, definitions_in_force
 from exdbsql.engine.mvcc.tables.definition_compiler import register_compiler
-from exdbsql.engine.query.bound.service import BINDER
 from exdbsql.engine.query.compilation import Given, Source, compile_source
 from exdbsql.engine.query.explain.statement import explaining
 from exdbsql.engine.query.functions.user_functions import UserFunctions
@@ -38,7 +37,6 @@ from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.query.storage_compiler import COMPILER
 from exdbsql.engine.query.templates import Template
 from exdbsql.engine.txn.routine_host import Variable, Variables
-from exdbsql.schema.bound.binder import register_binder
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
@@ -48,7 +46,6 @@ from exdbsql.schema.types.sql_types import SqlType
 __all__ = ["Bound", "Planner", "PreparedStatement", "ResultColumn"]
 
 register_compiler(COMPILER)
-register_binder(BINDER)
 
 _CACHED_TEXTS: Final = 2048
 _CACHED_LONG_SHAPES: Final = 16

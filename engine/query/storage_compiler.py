@@ -1,5 +1,6 @@
 """The functions that storage calls. `prepare` registers them."""
 
+from functools import partial
 from typing import Final
 
 from exdbsql.engine.mvcc.tables.definition_compiler import DefinitionCompiler
@@ -19,6 +20,7 @@ from exdbsql.engine.query.definitions.row_functions import (
     row_functions,
 )
 from exdbsql.engine.query.definitions.view_checks import check_view, check_views
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.query.filters.predicates import row_filter
 from exdbsql.engine.query.role_filters import role_filter
 
@@ -29,6 +31,7 @@ COMPILER: Final = DefinitionCompiler(
     default_function=default_function,
     change_function=change_function,
     index_function=index_function,
+    key_function=partial(index_function, dictionary=Dictionary()),  # A key names no other object.
     row_filter=row_filter,
     role_filter=role_filter,
     part_types=part_types,

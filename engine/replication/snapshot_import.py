@@ -100,7 +100,7 @@ class SnapshotImport:
     def _read_head(self, format_version: int, position: int, dictionary: Any) -> None:
         if format_version != FORMAT:
             raise ProtocolError(f"the snapshot has format {format_version}, this version reads {FORMAT}")
-        self.position, self.dictionary = int(position), dictionary_from_wire(dictionary)
+        self.position, self.dictionary = int(position), dictionary_from_wire(self._database.dictionary.new, dictionary)
         self._tables = ReceivedTables(self._database, self.dictionary)
         self.has_begun = True
 

@@ -12,7 +12,6 @@ from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, Reference
 from exdbsql.engine.txn.sequences import SequenceValues
 from exdbsql.schema.changes.temporary_dependents import PermanentDefinitions, with_followed_texts
 from exdbsql.schema.changes.temporary_objects import merged_dictionary
-from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
@@ -22,7 +21,6 @@ K = TypeVar("K")
 V = TypeVar("V")
 
 _FIRST_ID: Final = -(2**62)
-NO_DEFINITIONS: Final = new_dictionary(next_table_id=_FIRST_ID)
 
 
 @lazy_dataclass(frozen=True, eq=False)
@@ -187,9 +185,10 @@ class CatalogWithForeignKeys(Catalog, Protocol):
         ...
 
 
-def no_temporary_tables() -> PrivateCatalog:
+def no_temporary_tables(permanent: Dictionary) -> PrivateCatalog:
     """Return the empty temporary catalog of a new session."""
-    return PrivateCatalog(NO_DEFINITIONS, NO_DEFINITIONS)
+    empty = permanent.new(next_table_id=_FIRST_ID)
+    return PrivateCatalog(empty, empty)
 
 
 class SessionCatalog:
@@ -203,7 +202,7 @@ class SessionCatalog:
     def __init__(self, below: CatalogWithForeignKeys, temporary: PrivateCatalog) -> None:
         self._below = below
         self._temporary = temporary
-        self._seen: tuple[Catalog | None, Definitions] = None, Definitions(NO_DEFINITIONS, {})
+        self._seen: tuple[Catalog | None, Definitions] = None, Definitions(temporary.dictionary, {})
 
     @property
     def in_force(self) -> Definitions | None:

@@ -49,7 +49,6 @@ from exdbsql.engine.txn.serializable import RecentChanges, SerializableTransacti
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.credentials.keyring import Keyring
-from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.distribution.hybrid_clock import wall_clock_us
 from exdbsql.schema.errors import InterfaceError, NotSupportedError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
@@ -139,7 +138,7 @@ class EngineState:
         debug: bool,
         settings: StorageSettings | None,
     ) -> None:
-        self.dictionary = new_dictionary(next_table_id=dictionary.next_table_id)
+        self.dictionary = dictionary.new(next_table_id=dictionary.next_table_id)
         self.tables: PersistentMap[str, StoredTable] = PersistentMap()
         self.row_counts = RowCountsByDatabase()
         self.in_force: Definitions | None = Definitions(self.dictionary, self.tables)

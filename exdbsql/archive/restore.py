@@ -28,10 +28,10 @@ from exdbsql.engine.durability.history_replay import Player
 from exdbsql.engine.durability.image import ALL, OWN, image, load
 from exdbsql.engine.durability.table_files import close_disk
 from exdbsql.engine.placement.settings import StorageSettings
+from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.replication.replicated_state import FORMAT
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.schema.changes.sealing import for_backup
-from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.dictionary_wire import dictionary_to_wire
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.dictionary import Dictionary

@@ -30,6 +30,7 @@ from exdbsql.backup.files import BLOCK_BYTES
 from exdbsql.backup.information import BackupInfo, Place, Progress
 from exdbsql.backup.places import name_of, opened
 from exdbsql.engine.log.io_errors import io_error
+from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -120,7 +121,9 @@ class BackupFile:
         self.digest = self._checked_digest()
         try:
             info, schema, dictionary, sequences = unpack(next(self._contents(MANIFEST)))
-            self.manifest = Manifest(info_from_bytes(info), schema, dictionary_from_wire(dictionary), sequences)
+            self.manifest = Manifest(
+                info_from_bytes(info), schema, dictionary_from_wire(new_dictionary, dictionary), sequences
+            )
         except (StopIteration, KeyError, TypeError, ValueError) as problem:
             raise self.damaged("its manifest cannot be read") from problem
 

@@ -23,8 +23,8 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.image import load
 from exdbsql.engine.log.wal import refuse_unfinished_restore
 from exdbsql.engine.placement.settings import StorageSettings
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema import sqlstate
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.files.disk_sync import sync_folder
 

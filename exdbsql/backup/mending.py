@@ -21,11 +21,11 @@ from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.constraints import key_text
 from exdbsql.engine.txn.foreign_key_checks import Written, validate_rows
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError, Error, OperationalError
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.partition_tree import subtree_of

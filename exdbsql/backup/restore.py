@@ -16,8 +16,8 @@ from exdbsql.backup.initial_state import node_checkpoint, standalone_checkpoint
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.engine.log.wal import FORMAT, NODE_FORMAT, RESTORING, WriteAheadLog, refuse_unfinished_restore
+from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.schema.ddl.files import canonical
-from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.errors import InvalidParameterError, OperationalError
 from exdbsql.schema.files.disk_sync import make_folder, sync_folder
 from exdbsql.schema.model.dictionary import Dictionary

@@ -25,8 +25,8 @@ from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.durability.table_files import close_disk
 from exdbsql.engine.log.redo import read
 from exdbsql.engine.log.wal import NODE_FORMAT, LogReader
+from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.replication.node_storage import NodeStorage
-from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import DISK_FULL, IO_ERROR, UNDEFINED_FILE

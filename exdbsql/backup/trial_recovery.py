@@ -11,9 +11,9 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import recover
 from exdbsql.engine.log.wal import LogReader
 from exdbsql.engine.placement.settings import StorageSettings
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.types.codec import unpack

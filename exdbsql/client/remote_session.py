@@ -194,9 +194,10 @@ class RemoteSession:
 
     def dictionary(self) -> "Dictionary":
         """The database's dictionary as it is now."""
-        from exdbsql.schema.dictionary_wire import dictionary_from_wire  # loads the SQL parser
+        from exdbsql.engine.query.dictionary import new_dictionary  # loads the binder
+        from exdbsql.schema.dictionary_wire import dictionary_from_wire
 
-        return dictionary_from_wire(self._ask("dictionary"))
+        return dictionary_from_wire(new_dictionary, self._ask("dictionary"))
 
     def receive_notifications(self, timeout_s: float) -> list[Notification]:
         """Wait for the next batch of notifications. Return none after the timeout."""

@@ -25,13 +25,13 @@ from exdbsql.database.reclaimer import Reclaimer
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.large.publication import spill_for_commit
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.replication.rehearsals import rehearse_commit
 from exdbsql.replication.system_keeper import SystemKeeper
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import CommitOutcomeUnknownError, IntegrityError, InterfaceError, NoQuorumError
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.search_path import SearchPath

@@ -14,8 +14,8 @@ from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.log.wal import is_free
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import InterfaceError, OperationalError
 from exdbsql.schema.files.local_paths import local_path
 from exdbsql.schema.threads.locks import new_reentrant_lock

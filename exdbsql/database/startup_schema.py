@@ -24,15 +24,15 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.alterations import check_expressions, single_steps
 from exdbsql.engine.disk.binding import require_rocksdb
 from exdbsql.engine.durability.seed import Seed
+from exdbsql.engine.query import dictionary as public
 from exdbsql.engine.query.bound.literals import may_have_styled_dates, with_iso_dates
+from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.txn.sequences import restarted_by
-from exdbsql.schema import dictionary as public
 from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.new_texts import with_new_texts
 from exdbsql.schema.credentials.passwords import redact
 from exdbsql.schema.ddl.files import definitions_in, schema_text
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
-from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.statements import StatementText, first_keywords, split_statements
 from exdbsql.schema.model.access import INITIAL_ACCESS
@@ -137,7 +137,7 @@ def _plain_definitions(text: str, source: str | Path) -> Dictionary | None:
     starts = (first_keywords(one.text) for one in iter(ScriptReader(text).next_statement, None))
     if all(is_ddl(words) and words[-1] not in ("DATABASE", "SCHEMA") for words in starts):
         try:
-            return None if _has_styled_dates(text) else definitions_in(text, source)
+            return None if _has_styled_dates(text) else definitions_in(text, source, new_dictionary())
         except Error as error:  # a session also accepts forms such as OWNER TO and CREATE TABLE AS
             if error.sqlstate not in (sqlstate.SYNTAX_ERROR, sqlstate.FEATURE_NOT_SUPPORTED):
                 raise

@@ -18,6 +18,7 @@ from exdbsql.cluster.threads.waits import Wait
 from exdbsql.cluster.transport.discover import ask_who_is_there
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.node_local_rows import match_tables
+from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import ClusterError, Error, NotSupportedError
@@ -91,7 +92,7 @@ def _fetch_definitions(params: ClusterParams, cluster_id: int) -> Dictionary:
         elif found.definitions is None:
             answers.append(f"the node at {peer.addr} is not ready, needs the cluster secret, or runs an older release")
         else:
-            return dictionary_from_wire(unpack(found.definitions))
+            return dictionary_from_wire(new_dictionary, unpack(found.definitions))
     raise ClusterError(
         f"no ready member of cluster {cluster_id:016x} answers", sqlstate=CANNOT_CONNECT, detail="\n".join(answers)
     )

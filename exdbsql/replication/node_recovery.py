@@ -24,6 +24,7 @@ from exdbsql.engine.log.redo import Redo, read
 from exdbsql.engine.log.unapplied import cannot_apply
 from exdbsql.engine.log.wal import GAP, LogReader, WriteAheadLog
 from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.replication.pieces import read_slices
 from exdbsql.engine.replication.snapshot_import import SnapshotImport, is_head
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
@@ -109,7 +110,7 @@ class NodeRecovery:
         _, self.schema, base, self.is_alone, self.has_detached_changes, *of_node = unpack(head)
         if of_node not in ([], [node_id]):  # formerly it did not say whose it is
             raise self._of_another_node(of_node[0], node_id)
-        self.base = dictionary_from_wire(base)
+        self.base = dictionary_from_wire(new_dictionary, base)
         snapshot, save = self._read_state(records)
         if self._image is None:
             raise self._log.incomplete_checkpoint()

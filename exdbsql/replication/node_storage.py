@@ -39,6 +39,7 @@ from exdbsql.engine.log.redo import Redo
 from exdbsql.engine.log.wal import NODE_FORMAT, CheckpointFile, LogReader, WriteAheadLog, is_left
 from exdbsql.engine.mvcc.base.empty_stack import with_room
 from exdbsql.engine.placement.settings import StorageSettings
+from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.replication.discarded_rows import save_replicated, write_script
 from exdbsql.replication.local_changes import script_of
@@ -50,7 +51,6 @@ from exdbsql.replication.node_records import (
     save_record,
 )
 from exdbsql.replication.node_recovery import Joined, NodeRecovery
-from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.dictionary_wire import dictionary_to_wire
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.files.shortages import SHORTAGES

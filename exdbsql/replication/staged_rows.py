@@ -19,6 +19,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS, Writes
+from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.claims import add_hashes, begin_hashes
 from exdbsql.engine.txn.commits import changes_of
@@ -190,7 +191,7 @@ class IncomingRows:
 
     def _decode(self, part: bytes) -> None:
         if self._dictionary is None:
-            self._dictionary = dictionary_from_wire(unpack(part))
+            self._dictionary = dictionary_from_wire(new_dictionary, unpack(part))
         else:
             for table in _batches_in(part):
                 (writes := self._writes_of(table.table_id)).update(table.rows)

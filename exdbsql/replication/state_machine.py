@@ -40,6 +40,7 @@ from exdbsql.engine.log.unapplied import cannot_apply
 from exdbsql.engine.mvcc.base.atomic import copy_of
 from exdbsql.engine.mvcc.base.empty_stack import with_room
 from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.replication.replicated_state import export_replicated
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.ddl_parts import with_parts, without_parts
@@ -69,7 +70,6 @@ from exdbsql.replication.stages import (
 )
 from exdbsql.schema.credentials.passwords import contains_verifier
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.difference import Sides

@@ -31,8 +31,8 @@ from exdbsql.common.shared_socket import OPEN_AGAIN, shared_file, unusable
 from exdbsql.database.database import Database
 from exdbsql.dbapi.async_connection import AsyncConnection
 from exdbsql.dbapi.connection import Connection
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error, InterfaceError, InvalidParameterError, OperationalError, ProtocolError
 from exdbsql.schema.model.difference import Sides
 from exdbsql.server.name_lock import NameLock, holder_of

@@ -19,7 +19,7 @@ from exdbsql.common.address import Address
 from exdbsql.common.machine_memory import budget_bytes
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.memory.allocator import release_free_memory
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.threads.supervisor import PROCESS

@@ -1,1 +1,1 @@
-"""What definitions refer to, what DDL does to those objects, and the interface of the binder."""
+"""What definitions refer to, and what DDL does to those objects."""

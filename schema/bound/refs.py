@@ -1,36 +1,15 @@
-"""References to the objects that a definition uses."""
-
-from typing import NamedTuple
+"""Finds the objects that a definition names."""
 
 from exdbsql.schema.lexer.stored_names import is_temporary_name, split_name
 from exdbsql.schema.model.collate_clauses import collate_clauses
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.policies import Policy
 from exdbsql.schema.model.references import Reference, cast_strings, code_references
-from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.refs import Ref
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.triggers import Trigger
-
-
-class Ref(NamedTuple):
-    """An object of one dictionary.
-
-    Attributes:
-        kind: relation, type, schema, collation, routine, label or column. The field of a composite type is a column.
-        name: the stored name of the object, or of the relation or type that has it. A row type is its relation.
-        member: the name of a column or label, or the signature of a routine.
-    """
-
-    kind: str
-    name: str
-    member: str = ""
-
-
-def routine_ref(routine: Routine) -> Ref:
-    """The reference to one overload."""
-    return Ref("routine", routine.name, routine.signature)
 
 
 def type_ref(dictionary: Dictionary, name: str) -> Ref:

@@ -9,7 +9,6 @@ from functools import partial
 from typing import Any
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes import alter_constraints, alter_identity, alter_renames
 from exdbsql.schema.changes.action_order import in_steps, in_valid_order
@@ -319,7 +318,7 @@ def with_typed_constants(made: Dictionary, before: Dictionary, table: str) -> Di
     """`made`, in which the expressions of a retyped table keep their constants and casts."""
 
     def rewrite(old: StoredText) -> str:
-        return definition_binder().retyped(old, table, before, made)
+        return before.binder.retyped(old, table, before, made)
 
     entries = [("tables", table), *(("indexes", one.name) for one in made.indexes_of(table))]
     values = {one: with_texts(one[0], value_of(made, *one), rewrite) for one in entries}

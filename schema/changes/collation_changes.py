@@ -3,8 +3,6 @@
 from collections.abc import Iterator
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.bound.changes import Changes
-from exdbsql.schema.bound.refs import Ref
 from exdbsql.schema.changes.composite_changes import refreshed
 from exdbsql.schema.changes.dependents import with_changes_followed
 from exdbsql.schema.changes.routine_drops import require_unused, without_uses
@@ -14,6 +12,7 @@ from exdbsql.schema.model.collate_clauses import collate_clauses, declared_colla
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.parts import changed_entries, parts_of, with_entries
+from exdbsql.schema.model.refs import Changes, Ref
 from exdbsql.schema.model.schema_objects import Collation
 from exdbsql.schema.model.table import ORDERED_METHODS, PADDING_RULE, Column, IndexColumn, IndexDef, Table, TableKind
 from exdbsql.schema.structures.copies import replace

@@ -3,14 +3,13 @@
 from dataclasses import replace
 from typing import Any, cast
 
-from exdbsql.schema.bound.changes import Changes
-from exdbsql.schema.bound.refs import Ref
 from exdbsql.schema.changes.composite_changes import refreshed
 from exdbsql.schema.changes.publication_entries import followed_entries
 from exdbsql.schema.changes.routine_entries import with_routines
 from exdbsql.schema.changes.uses import entries_with, terms_for
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import Entry, with_entries
+from exdbsql.schema.model.refs import Changes, Ref
 from exdbsql.schema.model.routine_lookup import difference_function, support_functions
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.triggers import Trigger

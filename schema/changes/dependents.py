@@ -16,9 +16,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Final, NamedTuple
 
-from exdbsql.schema.bound.binder import Definition, definition_binder
-from exdbsql.schema.bound.changes import Changes, changes_of
-from exdbsql.schema.bound.refs import Ref, routine_ref, spelled_objects, type_ref
+from exdbsql.schema.bound.changes import changes_of
+from exdbsql.schema.bound.refs import spelled_objects, type_ref
 from exdbsql.schema.changes.composite_changes import refreshed
 from exdbsql.schema.changes.declarations import with_declarations
 from exdbsql.schema.changes.routine_drops import require_unused, without_uses
@@ -26,8 +25,10 @@ from exdbsql.schema.changes.uses import Use, described, described_object, terms_
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.binder import Definition
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
+from exdbsql.schema.model.refs import Changes, Ref, routine_ref
 from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.model.stored_texts import TEXT_PARTS, StoredText, texts_of, with_texts
 from exdbsql.schema.types.nested_types import is_user_defined
@@ -83,7 +84,7 @@ def bound_texts(
     texts: Mapping[Place, list[StoredText]], before: Dictionary, changes: Changes
 ) -> dict[Place, Definition]:
     """The definitions that follow some changes."""
-    return {place: definition_binder().bind(found[0], before) for place, found in texts.items()}
+    return {place: before.binder.bind(found[0], before) for place, found in texts.items()}
 
 
 def candidates(before: Dictionary, changes: Changes) -> set[Entry]:
@@ -115,9 +116,7 @@ def _passes_rows(dictionary: Dictionary, view: str) -> bool:
     """Whether other texts can get a row or a value of a user-defined type from a view."""
     if dictionary.dependents(*terms_for(Ref("relation", view))):
         with suppress(DataError, NotSupportedError, ProgrammingError):
-            types = (
-                kind.element or kind for _, kind in definition_binder().row_type(view, dictionary).attributes or ()
-            )
+            types = (kind.element or kind for _, kind in dictionary.binder.row_type(view, dictionary).attributes or ())
             return any(kind.is_record or is_user_defined(kind) for kind in types)
     return False
 
@@ -186,7 +185,7 @@ def reprinted(
     kept, printed = _texts_at(after, (place.entry for place in texts), Changes()), dict[Place, str]()
     todo, explicit, made = [place for place in texts if place in kept], set[Place](), after
     while todo:
-        binder = definition_binder()
+        binder = after.binder
         for place in todo:
             bound[place], printed[place] = printed_for(bound[place], changes, after, place in explicit)
         made = with_new_texts(after, printed)
@@ -211,7 +210,7 @@ def reprinted(
 @overridable
 def printed_for(bound: Definition, changes: Changes, after: Dictionary, is_explicit: bool) -> tuple[Definition, str]:
     """The definition whose meaning the new text must have, and that text."""
-    return bound, definition_binder().printed(bound, changes, after, is_explicit)
+    return bound, after.binder.printed(bound, changes, after, is_explicit)
 
 
 def _refusal(before: Dictionary, text: StoredText, error: Error | None) -> NotSupportedError:

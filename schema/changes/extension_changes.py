@@ -4,7 +4,6 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.changes.extension_uses import (
     dependents,
     described_dependent,
@@ -65,7 +64,7 @@ def _require_room(dictionary: Dictionary, manifest: Manifest, schema: str) -> No
             require_no_such_type(stored_name(split_name(schema)[0], bare_name(schema), word), taken)
     for word in manifest.functions:
         for routine in dictionary.routines.get(stored_name(split_name(schema)[0], bare_name(schema), word), ()):
-            if definition_binder().is_member(manifest, word, [one.type for one in routine.inputs]):
+            if dictionary.binder.is_member(manifest, word, [one.type for one in routine.inputs]):
                 raise duplicate_function(routine)
 
 

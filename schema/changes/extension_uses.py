@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.bound.binder import checked_definition, definition_binder
+from exdbsql.schema.bound.binder import checked_definition
 from exdbsql.schema.changes.routine_drops import without_uses
 from exdbsql.schema.changes.uses import Use, described, entries_with, use_of
 from exdbsql.schema.errors import ProgrammingError
@@ -70,7 +70,7 @@ def _is_elsewhere(name: str, other: str) -> bool:
 
 
 def _binds(dictionary: Dictionary, text: StoredText) -> bool:
-    return definition_binder().bind(text, dictionary).error is None
+    return dictionary.binder.bind(text, dictionary).error is None
 
 
 def described_dependent(dictionary: Dictionary, use: Use) -> str:
@@ -121,7 +121,7 @@ def replaces_member(dictionary: Dictionary, routine: Routine) -> bool:
     database, _, name = split_name(routine.name)
     installed = (dictionary.extensions.get(stored_schema(database, one.name)) for one in listing("functions", name))
     folders = [one.manifest for one in installed if one is not None and one.schema == schema_of(routine.name)]
-    return any(definition_binder().is_member(folder, name, [one.type for one in routine.inputs]) for folder in folders)
+    return any(dictionary.binder.is_member(folder, name, [one.type for one in routine.inputs]) for folder in folders)
 
 
 def duplicate_function(routine: Routine) -> ProgrammingError:

@@ -4,8 +4,6 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.bound.changes import Changes
-from exdbsql.schema.bound.refs import Ref, routine_ref
 from exdbsql.schema.changes.dependents import with_changes_followed
 from exdbsql.schema.changes.moves import with_new_names
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
@@ -31,6 +29,7 @@ from exdbsql.schema.model.object_errors import in_use, undefined_relation, undef
 from exdbsql.schema.model.oids import RESERVED_DATABASES
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS, described_entry
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
+from exdbsql.schema.model.refs import Changes, Ref, routine_ref
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.table_rules import require_new_relation
 from exdbsql.schema.structures.copies import replace

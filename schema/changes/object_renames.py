@@ -3,7 +3,6 @@
 from typing import Any
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.changes.alter_renames import rename_constraint
 from exdbsql.schema.changes.exclusion_changes import rename_exclusion
 from exdbsql.schema.changes.moves import moved_comments, with_new_names
@@ -37,7 +36,7 @@ def rename_view(dictionary: Dictionary, stmt: AlterView) -> Dictionary:
 
 
 def _rename_view_column(dictionary: Dictionary, view: View, old: str, new: str) -> Dictionary:
-    names = definition_binder().column_names(view.name, dictionary)
+    names = dictionary.binder.column_names(view.name, dictionary)
     if old not in names:
         raise ProgrammingError(f'column "{old}" does not exist', sqlstate=sqlstate.UNDEFINED_COLUMN)
     if new in names:

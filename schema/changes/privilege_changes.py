@@ -5,7 +5,6 @@ from itertools import product
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
 from exdbsql.schema.changes.policy_entries import with_policy_roles
@@ -228,7 +227,7 @@ class _Changes(RoleChanges):
         if key.kind == "sequence":
             raise NotSupportedError("privileges on the columns of a sequence are not supported")
         if key.kind == "view":
-            return definition_binder().column_names(key.name, self.dictionary)
+            return self.dictionary.binder.column_names(key.name, self.dictionary)
         return self.dictionary.tables[key.name].column_names
 
     def _warn_of_fewer(self, action: actions.GrantPrivileges, key: ObjectKey, column: str, count: int, of: int) -> None:
@@ -253,7 +252,7 @@ class _Changes(RoleChanges):
     def _is_registered(self, function: str) -> bool:
         database, _, own = split_name(function)
         folders = (stored_schema(database, one.name) for one in listing("functions", own))
-        return definition_binder().is_built_in_function(own) or any(
+        return self.dictionary.binder.is_built_in_function(own) or any(
             one in self.dictionary.extensions for one in folders
         )
 

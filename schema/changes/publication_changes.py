@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterable
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.changes.alter_rules import column_of
 from exdbsql.schema.changes.ownership import require_schema
@@ -96,7 +95,7 @@ def _checked(dictionary: Dictionary, statement: ddl.AlterPublication, member: Pu
         raise _invalid(f'cannot add relation "{name}" to publication', "Only permanent user tables can be published.")
     dictionary.access.require_owner(statement.role, ObjectKey("table", name))
     if member.where:
-        definition_binder().check_row_filter(dictionary, table, member.where)
+        dictionary.binder.check_row_filter(dictionary, table, member.where)
     return member._replace(columns=_column_list(table, member.columns))
 
 

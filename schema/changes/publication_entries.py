@@ -2,13 +2,12 @@
 
 from typing import Any
 
-from exdbsql.schema.bound.changes import Changes
-from exdbsql.schema.bound.refs import Ref
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
 from exdbsql.schema.model.publications import MEMBER_PARTS, PublicationMember
 from exdbsql.schema.model.published import members_of
+from exdbsql.schema.model.refs import Changes, Ref
 
 
 def with_member(dictionary: Dictionary, part: str, old: PublicationMember, new: PublicationMember | None) -> Dictionary:

@@ -10,14 +10,13 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
-from exdbsql.schema.bound.binder import checked_definition, definition_binder, explicit_query
-from exdbsql.schema.bound.changes import Changes
-from exdbsql.schema.bound.refs import Ref, routine_ref
+from exdbsql.schema.bound.binder import checked_definition, explicit_query
 from exdbsql.schema.changes.dependents import Place, place_of, reprinted
 from exdbsql.schema.changes.uses import views_reading
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import changed_entries, parts_of, value_of
+from exdbsql.schema.model.refs import Changes, Ref, routine_ref
 from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.model.table import Table, View
 
@@ -102,8 +101,8 @@ def _note_view(found: Changes, before: Dictionary, after: Dictionary, old: View)
     """A view that was dropped and created again has the same OID, so only an equal query proves a column's rename."""
     new = after.views[found.name(old.name)]
     with suppress(DataError, NotSupportedError, ProgrammingError):
-        former = definition_binder().column_names(old.name, before)
-        names = definition_binder().column_names(new.name, after)
+        former = before.binder.column_names(old.name, before)
+        names = after.binder.column_names(new.name, after)
         found.reshaped.add(old.name)
         if _has_same_query(found, before, after, old, new):
             for name, new_name in zip(former, names, strict=True):

@@ -4,8 +4,6 @@ from collections.abc import Iterable
 from typing import cast
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.bound.binder import definition_binder
-from exdbsql.schema.bound.changes import Changes
 from exdbsql.schema.bound.refs import database_of
 from exdbsql.schema.changes.extension_uses import duplicate_function, replaces_member
 from exdbsql.schema.changes.ownership import new_acl, require_schema
@@ -17,6 +15,7 @@ from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, in_sc
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import INITIAL_ACCESS, denied, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.refs import Changes
 from exdbsql.schema.model.routine_lookup import find_routine, matching, support_functions
 from exdbsql.schema.model.routine_types import shown_type
 from exdbsql.schema.model.routines import INVALID_DEFINITION, Routine, RoutineName
@@ -88,10 +87,10 @@ def with_former_calls(dictionary: Dictionary, routine: Routine) -> Routine:
     def rewrite(text: StoredText) -> str:
         if all(call.stored(database_of(text)) != routine.name for call in calls_in(text.text)):
             return text.text
-        bound, changes = definition_binder().bind(text, dictionary), Changes(overloaded={routine.name})
+        bound, changes = dictionary.binder.bind(text, dictionary), Changes(overloaded={routine.name})
         overloads = (*dictionary.routines.get(routine.name, ()), routine)
         after = replace(dictionary, routines=dictionary.routines.set(routine.name, overloads))
-        return text.text if bound.error else definition_binder().explicit(bound, changes, after)
+        return text.text if bound.error else after.binder.explicit(bound, changes, after)
 
     return cast(Routine, with_texts("routines", (routine,), rewrite)[0])
 

@@ -1,7 +1,6 @@
 """PostgreSQL's rules for the definition of a routine, and for its replacement."""
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
@@ -99,7 +98,7 @@ def support_result(dictionary: Dictionary, function: Routine | None, name: str, 
         return function.result
     examples = {kind: "integer[]" if kind in ("anyarray", "anycompatiblearray") else "integer" for kind in POLYMORPHIC}
     arguments = ", ".join(f"NULL::{examples.get(kind, kind)}" for kind in types)
-    found = definition_binder().result_type(f"{quote_name(name)}({arguments})", dictionary)
+    found = dictionary.binder.result_type(f"{quote_name(name)}({arguments})", dictionary)
     return types[0] if found == examples.get(types[0]) and found.endswith("[]") else found
 
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Container
 
-from exdbsql.schema.bound.refs import Ref
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.exclusion_changes import add_exclusion
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys, without_foreign_keys
@@ -13,6 +12,7 @@ from exdbsql.schema.model.ddl_statements import CreateTable, DropTable
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.object_errors import in_use, undefined_relation, wrong_kind
 from exdbsql.schema.model.partition_references import keys_to_rows
+from exdbsql.schema.model.refs import Ref
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.sequences import SequenceOptions, made_sequence
 from exdbsql.schema.model.table import Sequence, Table

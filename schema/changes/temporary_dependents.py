@@ -9,8 +9,6 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
 
-from exdbsql.schema.bound.changes import Changes
-from exdbsql.schema.bound.refs import Ref
 from exdbsql.schema.changes.declarations import with_declarations
 from exdbsql.schema.changes.dependents import kept_texts
 from exdbsql.schema.changes.renames_between import followed_entry, renames_between
@@ -21,6 +19,7 @@ from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.ddl_statements import DdlStatement, DropView
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import Entry, changed_entries, parts_of, value_of, with_entries
+from exdbsql.schema.model.refs import Changes, Ref
 from exdbsql.schema.model.stored_texts import TEXT_PARTS
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 

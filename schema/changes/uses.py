@@ -3,8 +3,7 @@
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
-from exdbsql.schema.bound.binder import definition_binder
-from exdbsql.schema.bound.refs import Ref, routine_ref, spelled_objects
+from exdbsql.schema.bound.refs import spelled_objects
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dependencies import SCHEMA_CONSTANTS, routine_constant_term
 from exdbsql.schema.model.dictionary import Dictionary
@@ -12,6 +11,7 @@ from exdbsql.schema.model.entry_wire import key_to_wire
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.parts import value_of
 from exdbsql.schema.model.policies import Policy
+from exdbsql.schema.model.refs import Ref, routine_ref
 from exdbsql.schema.model.routine_lookup import difference_function, support_functions
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.stored_calls import calls_in
@@ -131,7 +131,7 @@ def text_uses(dictionary: Dictionary, ref: Ref) -> Iterator[Use]:
     ):
         is_bound = ref.kind == "routine" and (calls_in(text.text) or "regproc" in text.text.lower())
         if ref in (
-            definition_binder().bind(text, dictionary).references
+            dictionary.binder.bind(text, dictionary).references
             if is_bound
             else spelled_objects(text, dictionary).values()
         ):

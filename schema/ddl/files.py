@@ -9,7 +9,6 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.parser import located_ddl, parse_ddl
-from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.errors import Error, NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, decode_file, python_encoding
 from exdbsql.schema.model.ddl_statements import CreateRoutine, CreateSequence, CreateTable, CreateView, DdlStatement
@@ -18,9 +17,9 @@ from exdbsql.schema.model.dictionary import Dictionary
 _CLIENT_ENCODING: Final = re.compile(rb"(?i)\bSET\s+client_encoding\s*(?:=|TO)\s*'?([\w-]+)")
 
 
-def definitions_in(text: str, source: str | Path) -> Dictionary:
+def definitions_in(text: str, source: str | Path, empty: Dictionary) -> Dictionary:
     """The dictionary of the DDL that `schema_text` gave. The line endings of a file do not affect the result."""
-    return _load_text(re.sub(r"\r\n?", "\n", text) if _is_path(source) else text)
+    return _load_text(re.sub(r"\r\n?", "\n", text) if _is_path(source) else text, empty)
 
 
 def canonical(dictionary: Dictionary) -> Dictionary:
@@ -29,7 +28,7 @@ def canonical(dictionary: Dictionary) -> Dictionary:
     Nodes that found a cluster compare their dictionaries by that text alone, so their schema files may have the same
     statements in another order. IDs must not depend on that order (R2, deterministic certification).
     """
-    return new_dictionary().with_all(parse_ddl(dictionary.to_sql()))
+    return dictionary.new().with_all(parse_ddl(dictionary.to_sql()))
 
 
 @contextmanager
@@ -95,8 +94,7 @@ def _is_temporary(stmt: DdlStatement) -> bool:
     return False
 
 
-def _load_text(text: str) -> Dictionary:
-    dictionary = new_dictionary()
+def _load_text(text: str, dictionary: Dictionary) -> Dictionary:
     for stmt, offset in located_ddl(text):
         try:
             if _is_temporary(stmt):

@@ -7,7 +7,6 @@ are left to the binder (:mod:`exdbsql.engine.query.bound.creation`).
 from collections.abc import Sequence
 from itertools import islice
 
-from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.ddl.parser import read_ddl
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.ddl.routine_constants import named_routine, signature_constant
@@ -86,7 +85,7 @@ def is_contested(call: Call, names: Names) -> bool:
     if call.is_operator or call.parts != (bare_name(call.parts[0]),):
         return False
     found = {one.name for one in names.routines(call.parts) if one.takes(call.arguments)}
-    is_built_in = "pg_catalog" in names.searched[1:] and definition_binder().is_built_in_function(*call.parts)
+    is_built_in = "pg_catalog" in names.searched[1:] and names.dictionary.binder.is_built_in_function(*call.parts)
     return len(found) + is_built_in > 1
 
 
@@ -120,7 +119,7 @@ def _with_casts(text: str, names: Names) -> str | None:
             edits[one.start, one.end] = one.spelled(f"{element}[]")
     for call in calls_in(text) if names.dictionary.types else ():
         is_type = call.arguments == 1 and names.type(call.parts) in names.dictionary.types
-        if is_type and not (names.routines(call.parts) or definition_binder().is_built_in_function(call.parts[-1])):
+        if is_type and not (names.routines(call.parts) or names.dictionary.binder.is_built_in_function(call.parts[-1])):
             closing = closing_token(scan(text, call.end))
             assert closing is not None
             edits[call.start, call.end] = "CAST"

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from exdbsql.schema.bound.binder import call_name, definition_binder
+from exdbsql.schema.bound.binder import call_name
 from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.extensions.manifests import Manifest, install_hint, listing
@@ -86,7 +86,8 @@ class ResolvingReader(UtilityReader):
             one for one in names.routines(call.parts) if one.takes(call.arguments) and not self._is_hidden(one, call)
         ]:
             if found[0].name != call.parts[-1] or len(call.parts) > 2:
-                self.replacements[span] = (call_name if len(call.parts) > 1 else quote_name)(found[0].name)
+                name = found[0].name
+                self.replacements[span] = call_name(name, names.dictionary) if len(call.parts) > 1 else quote_name(name)
         elif installed := [one for one in listing("functions", call.parts[-1]) if one.name in names.extensions]:
             *_, schema, name = None, *call.parts
             if schema is None and name in installed[0].overloaded:
@@ -108,7 +109,7 @@ class ResolvingReader(UtilityReader):
         """Whether the path first reaches an extension's function with the signature of a routine."""
         names, name, types = self._names, call.parts[-1], [one.type for one in routine.inputs]
         folders = (one for one in listing("functions", name) if one.version and names.reaches(one, None))
-        schemas = (names.extensions[one.name] for one in folders if definition_binder().is_member(one, name, types))
+        schemas = (names.extensions[one.name] for one in folders if names.dictionary.binder.is_member(one, name, types))
         return len(call.parts) == 1 and any(names.yields(routine.name, schema) for schema in schemas)
 
     def object_name(self, parts: tuple[str, ...], start: int, end: int) -> str:
@@ -190,7 +191,7 @@ class ResolvingReader(UtilityReader):
                 folders = (
                     one
                     for one in listing("functions", parts[-1])
-                    if definition_binder().is_member(one, parts[-1], types)
+                    if names.dictionary.binder.is_member(one, parts[-1], types)
                 )
                 self._refuse_member("function", parts, folders)
             stored = (

@@ -7,8 +7,8 @@ IDs are never reused: a table that is dropped and created again has a new ID.
 Versions share the storage of their unchanged entries, and two lookups find entries by what they depend on. A change
 therefore costs in proportion to the objects that it touches, provided that it iterates over no part.
 
-DDL is recursive: DROP SCHEMA drops tables, for example. So the code that applies, resolves and prints definitions
-depends on this abstract class, and :mod:`exdbsql.schema.dictionary` completes it with that code. Write any further
+DDL is recursive: DROP SCHEMA drops tables, for example. So the code that applies, binds and prints definitions depends
+on this abstract class, and :mod:`exdbsql.engine.query.dictionary` completes it with that code. Write any further
 operation on a dictionary as a function in its own module.
 """
 
@@ -21,6 +21,7 @@ from typing import Any, Final, Self
 
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, without_prefixes
 from exdbsql.schema.model.access import INITIAL_ACCESS, Access
+from exdbsql.schema.model.binder import Binder
 from exdbsql.schema.model.ddl_statements import (
     DdlStatement,
 )
@@ -164,6 +165,16 @@ class Dictionary(ABC):
         """The entries that depend on any of the terms."""
         lookups = self.structure, self.references
         return {entry for lookup in lookups for term in terms for entry in lookup.entries.get(term, ())}
+
+    @property
+    @abstractmethod
+    def binder(self) -> "Binder[Dictionary]":
+        """The functions that find the meaning of the SQL text in definitions."""
+
+    @property
+    @abstractmethod
+    def new(self) -> "type[Dictionary]":
+        """The constructor, for the layers below the concrete class. ``new()`` is empty."""
 
     @abstractmethod
     def with_ddl(self, stmt: DdlStatement) -> Self:

@@ -42,7 +42,7 @@ def test_few_modules_ask_for_overrides_or_set_them():
         "exdbsql/database/startup_schema.py",
         "schema/versioning/overrides.py",
         "schema/model/dictionary.py",
-        "schema/dictionary.py",
+        "engine/query/dictionary.py",
     }
 
 

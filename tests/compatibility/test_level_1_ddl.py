@@ -11,9 +11,9 @@ import exdbsql
 from exdbsql.cluster.replica.agreements import Agreements
 from exdbsql.database.database import Database as SessionDatabase
 from exdbsql.engine.database import Database
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.types import codec
 from exdbsql.schema.types.sql_types import TEXT
 from logged_ddl import replay_text

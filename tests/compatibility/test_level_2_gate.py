@@ -7,6 +7,7 @@ import exdbsql
 import forked
 from exdbsql.engine.compat.level_2.clients import dictionary_for_client
 from exdbsql.engine.compat.level_2.gate import newer_forms
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire
 
 SCHEMA = [
@@ -82,7 +83,7 @@ def test_the_forms_that_level_2_lacks():
             refused += [text] * any(newer_forms(before, con.session.dictionary))
         assert refused == NEWER
         made = con.session.dictionary
-    read = dictionary_from_wire(dictionary_for_client(made))
+    read = dictionary_from_wire(Dictionary, dictionary_for_client(made))
     for part in ("types", "tables", "indexes", "views", "routines", "triggers"):
         assert getattr(read, part) == getattr(made, part)
 

@@ -1,7 +1,7 @@
 """DDL that was logged as text needs the privileges that it needed then."""
 
 from exdbsql.engine.database import Database
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.model.access import ObjectKey
 from logged_ddl import replay_text
 

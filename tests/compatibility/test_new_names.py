@@ -7,7 +7,7 @@ import released
 
 import exdbsql
 from exdbsql.engine.database import Database
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.extensions.manifests import manifests
 from logged_ddl import replay_text
 

@@ -23,7 +23,7 @@ from typing import Any
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.errors import Error
 
 Connect = Callable[[str], Connection]

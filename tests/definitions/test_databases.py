@@ -9,9 +9,9 @@ import pytest
 import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.ddl.resolution import resolved_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.lexer.stored_names import stored_name
 from exdbsql.schema.model.search_path import Names
@@ -129,7 +129,7 @@ def test_a_cached_plan_follows_a_new_table_earlier_in_the_path(db):
 
 def test_stored_forms(db):
     known = db.dictionary
-    assert dictionary_from_wire(codec.unpack(codec.pack(dictionary_to_wire(known)))) == known
+    assert dictionary_from_wire(Dictionary, codec.unpack(codec.pack(dictionary_to_wire(known)))) == known
     assert Dictionary().with_all(parse_ddl(known.to_sql())).digest() == known.digest()
     text = "CREATE VIEW public.w AS SELECT a::text, nextval('public.q') FROM public.only_main"
     assert resolved_ddl(text, Names(known))[0] == text

@@ -7,7 +7,7 @@ import released
 import exdbsql
 from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.database import Database
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_to_wire
 from exdbsql.schema.types import codec
 

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 import exdbsql
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 
 SCHEMA = Path(__file__).parent / "dumps" / "shop.sql"
 RELATIONS = "SELECT table_name FROM information_schema.tables WHERE table_schema = 'public'"

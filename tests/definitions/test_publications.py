@@ -13,8 +13,8 @@ from exdbsql.database.database import Database
 from exdbsql.database.startup_schema import load_startup_schema
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.definitions.row_functions import condition_function
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.files import canonical
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.published import published, replica_identity
 
@@ -129,7 +129,7 @@ def test_they_belong_to_a_database(database):
     with closing(database.open_session(database="two")) as other:
         assert [other.execute(one).rows for one in queries] == rows
     known = database.dictionary
-    assert dictionary_from_wire(dictionary_to_wire(known)) == known
+    assert dictionary_from_wire(Dictionary, dictionary_to_wire(known)) == known
     assert canonical(known).difference(known) == []
     con.execute("DROP DATABASE two")
     assert (database.dictionary.difference(before), database.dictionary.access) == ([], before.access)

@@ -4,9 +4,9 @@ import pytest
 from exchange_steps import changes_unknown_to, finish, prepare
 
 from exdbsql.engine.database import Database
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError, IntegrityError
 from tests.row_writes import writing
 

@@ -6,9 +6,9 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.compat.level_2.gate import newer_forms
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 
 OBJECTS = {
@@ -102,7 +102,7 @@ def test_a_range_value_is_a_parameter(con):
 
 def test_a_start_up_schema_keeps_its_meaning():
     made = exdbsql.load_dictionary(";\n".join(SCRIPT))
-    for copy in (canonical(made), dictionary_from_wire(dictionary_to_wire(made))):
+    for copy in (canonical(made), dictionary_from_wire(Dictionary, dictionary_to_wire(made))):
         assert not copy.difference(made)
         assert 'operator("=")' in copy.tables["t"].checks[0].expression
         assert copy.tables["t"].has_key_rule(["s"])

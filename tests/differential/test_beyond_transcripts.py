@@ -6,8 +6,8 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.compat.level_2.gate import newer_forms
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ import exdbsql
 import postgres_answers
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.lexer.statements import split_statements
 
 HERE = Path(__file__).parent

@@ -7,8 +7,8 @@ import pytest
 
 import exdbsql.engine.query.prepare  # noqa: F401  # registers the compiler of definitions
 from exdbsql.engine.database import Database
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from tests.row_writes import writing
 
 MakeDatabase = Callable[..., Database]

@@ -21,8 +21,8 @@ from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.replication.replicator import Replication
-from exdbsql.schema.dictionary import Dictionary
 from loopback import free_ports
 
 HERE = Path(__file__).parent

@@ -13,11 +13,11 @@ from typing import Any
 import pytest
 
 from exdbsql.engine.database import Database
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError, IntegrityError
 from tests.row_writes import writing
 

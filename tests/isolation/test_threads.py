@@ -17,8 +17,8 @@ import pytest
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError
 
 pytestmark = pytest.mark.threads

@@ -16,6 +16,7 @@ from exdbsql.engine.history.recorder import History
 from exdbsql.engine.history.records import read_commits
 from exdbsql.engine.history.segments import SegmentFiles
 from exdbsql.engine.placement.settings import StorageSettings
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.model.system_tables import LARGE_OBJECT_TABLES
 
 from . import servers
@@ -77,7 +78,7 @@ def state(engine):
 def check_replay(segments, place, expected):
     """The copy records a history too, and encodes its large commits only after all later DDL."""
     with segments[0].path.open("rb") as file:
-        definitions = segments[0].definitions(file)
+        definitions = segments[0].definitions(Dictionary, file)
     with Database("copy", copy := Engine(definitions, settings=StorageSettings(place))):
         player = Player(copy)
         for commit in commits(segments):

@@ -7,8 +7,7 @@ from typing import Final
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.printer import printed_text
-from exdbsql.schema.bound.changes import Changes, changes_of
-from exdbsql.schema.bound.refs import Ref
+from exdbsql.schema.bound.changes import changes_of
 from exdbsql.schema.changes.dependents import (
     candidates,
     dropped_uses,
@@ -27,6 +26,7 @@ from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.queries import mentioned_names, parse_stored_query, read_relations
 from exdbsql.schema.model.references import replaced
+from exdbsql.schema.model.refs import Changes, Ref
 from exdbsql.schema.model.stored_texts import StoredText, texts_of
 
 _TYPES_BEFORE_STRINGS: Final = frozenset(["date", "time", "timestamp", "interval", "timestamptz"])

@@ -29,7 +29,6 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.indexing.index_inputs import is_functional, read_positions
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
-from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.errors import DataError, Error
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
@@ -246,5 +245,5 @@ def make_unique_index(store: "StoredTable", key: UniqueKey) -> Index:
     columns = store.definition.key_parts(key)
     if any(part.key_rule for part in columns):
         definition = IndexDef(key.name, store.name, columns, True, nulls_not_distinct=key.nulls_not_distinct)
-        return make_index(store, definition, new_dictionary())
+        return ComputedIndex(store, definition, partial(compiler().key_function, store.definition, definition))
     return Index(store, key.name, columns, True, nulls_equal=key.nulls_not_distinct)

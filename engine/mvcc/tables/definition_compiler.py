@@ -63,6 +63,7 @@ class DefinitionCompiler:
     default_function: Callable[[Table, Catalog, int], Callable[[Any], Any]]
     change_function: Callable[..., Callable[..., Row]]
     index_function: Callable[[Table, IndexDef, Dictionary], IndexFunction]
+    key_function: Callable[[Table, IndexDef], IndexFunction]
     row_filter: Callable[[str, Table, Dictionary], RowFilter]
     role_filter: Callable[[Table, Catalog, SearchPath, str, bool], RoleFilter]
     part_types: Callable[[Table, IndexDef, Dictionary], list[SqlType]]

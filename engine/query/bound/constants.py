@@ -7,8 +7,7 @@ from typing import Any
 from exdbsql.engine.query.bound.binding import column_names, row_type_of
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.library.array_values import map_array
-from exdbsql.schema.bound.changes import Changes
-from exdbsql.schema.bound.refs import Ref, database_of
+from exdbsql.schema.bound.refs import database_of
 from exdbsql.schema.ddl.routine_constants import signature_constant
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text, split_identifiers
@@ -16,6 +15,7 @@ from exdbsql.schema.lexer.stored_names import bare_name, stored_schema
 from exdbsql.schema.lexer.tokens import scan, top_level
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import Edits, string_elements
+from exdbsql.schema.model.refs import Changes, Ref
 from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.syntax import nodes as syntax

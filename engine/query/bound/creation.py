@@ -116,7 +116,7 @@ def _functions(bound: BoundDefinition, author: Names) -> Edits:
     reader, at = ResolvingReader(bound.text, tokenize(bound.text), author), bound.offset
     for call in (one for one in calls_in(bound.stored.text) if is_contested(one, author)):
         if routine := bound.routines.get(call.start):
-            reader.replacements[at + call.start, at + call.end] = call_name(routine.name)
+            reader.replacements[at + call.start, at + call.end] = call_name(routine.name, bound.dictionary)
         else:
             reader.resolve_call(call, at)
     return reader.replacements
@@ -128,10 +128,10 @@ def field_call_edits(bound: BoundDefinition, node: syntax.Node) -> Iterator[tupl
     if (routine := bound.log.field_calls.get(node.start)) is None:
         return
     if isinstance(node, syntax.ColumnRef):
-        yield (node.start, node.end), f"{call_name(routine.name)}({dotted(*node.parts[:-1])}.*)"
+        yield (node.start, node.end), f"{call_name(routine.name, bound.dictionary)}({dotted(*node.parts[:-1])}.*)"
     elif isinstance(node, syntax.Field):
         start = operand_start(bound.text, node)
-        yield (start, start), f" {call_name(routine.name)}("
+        yield (start, start), f" {call_name(routine.name, bound.dictionary)}("
         yield (node.start, bound.token(node.start, 1).end), ")"
 
 

@@ -10,8 +10,7 @@ from exdbsql.engine.query.bound.binding import bind_text, column_names, parsed_s
 from exdbsql.engine.query.bound.fixed_columns import fixed_targets, joined_items
 from exdbsql.engine.query.semantics.name_log import Author, NameLog, Referent
 from exdbsql.engine.query.semantics.scope import Source
-from exdbsql.schema.bound.changes import Changes
-from exdbsql.schema.bound.refs import Ref, database_of, routine_ref, spelled_objects
+from exdbsql.schema.bound.refs import database_of, spelled_objects
 from exdbsql.schema.changes.trigger_changes import SYSTEM_COLUMNS
 from exdbsql.schema.ddl.routine_constants import named_routine
 from exdbsql.schema.errors import Error, OperationalError
@@ -20,6 +19,7 @@ from exdbsql.schema.lexer.tokens import Token, TokenKind, scan, top_level
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import Edits, Reference, references_in, replaced
+from exdbsql.schema.model.refs import Changes, Ref, routine_ref
 from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import relation_of
@@ -37,7 +37,7 @@ N = TypeVar("N", bound=syntax.Node)
 
 
 class BoundDefinition:
-    """Implements :class:`exdbsql.schema.bound.binder.Definition`.
+    """Implements :class:`exdbsql.schema.model.binder.Definition`.
 
     Attributes:
         text: the stored text after a prefix of length `offset`.

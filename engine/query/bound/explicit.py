@@ -8,13 +8,13 @@ from exdbsql.engine.query.bound.fixed_columns import as_subquery, fixed_targets,
 from exdbsql.engine.query.bound.printer import dotted, keep_labels, overload_name
 from exdbsql.engine.query.semantics.name_log import Referent
 from exdbsql.engine.query.semantics.overloads import arrangement
-from exdbsql.schema.bound.changes import Changes
 from exdbsql.schema.lexer.identifiers import quote_name, quote_names
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import Edits
+from exdbsql.schema.model.refs import Changes
 from exdbsql.schema.model.routine_types import PSEUDO_TYPES
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.syntax import nodes as syntax

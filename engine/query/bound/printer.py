@@ -13,13 +13,13 @@ from exdbsql.engine.query.bound.constants import constant_edits
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.semantics.scope import Source
 from exdbsql.schema.bound.binder import call_name
-from exdbsql.schema.bound.changes import Changes
-from exdbsql.schema.bound.refs import Ref, routine_ref, spelled_objects
+from exdbsql.schema.bound.refs import spelled_objects
 from exdbsql.schema.lexer.identifiers import combined_name, quote_name, quote_names
 from exdbsql.schema.lexer.stored_names import bare_name, overload_id, split_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.queries import mentioned_names
 from exdbsql.schema.model.references import Edits
+from exdbsql.schema.model.refs import Changes, Ref, routine_ref
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.stored_calls import calls_in, function_table_end
 from exdbsql.schema.syntax import nodes as syntax
@@ -98,7 +98,7 @@ class Printer:
                 routine = self._changes.routine(bound.routines[call.start])
                 self._put(at + call.start, at + call.end, call.parts[-1], routine.name, overload_name(routine))
             elif len(names) == 1 and (new := names.pop()):
-                text = f"operator({quote_name(new)})" if call.is_operator else call_name(new)
+                text = f"operator({quote_name(new)})" if call.is_operator else call_name(new, self._after)
                 self._put(at + call.start, at + call.end, call.parts[-1], new, text)
         for token, ref in bound.written:
             if token is not None and ref in renamed:

@@ -1,4 +1,4 @@
-"""The binder as DDL sees it. `prepare` registers it."""
+"""The binder as DDL sees it."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -18,8 +18,8 @@ from exdbsql.engine.query.definitions.partition_keys import check_partition_key,
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope
-from exdbsql.schema.bound.binder import Binder
 from exdbsql.schema.extensions.manifests import Manifest
+from exdbsql.schema.model.binder import Binder
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.syntax import nodes as syntax
@@ -48,7 +48,7 @@ def same_expression(first: str, second: str, table: Table, dictionary: Dictionar
     return first == second or next(bound) == next(bound)
 
 
-BINDER: Final[Binder] = Binder(
+BINDER: Final[Binder[Dictionary]] = Binder(
     bind=BoundDefinition,
     printed=printed_text,
     explicit=explicit_text,

@@ -14,7 +14,6 @@ from exdbsql.engine.query.catalog.schema_objects import listed_objects
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.engine.query.catalog.triggers import all_triggers, column_numbers
 from exdbsql.engine.query.catalog.user_operators import function_of, operand_oids
-from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.changes.collation_changes import collation_uses
 from exdbsql.schema.changes.extension_uses import dependents
 from exdbsql.schema.changes.uses import Use
@@ -231,7 +230,7 @@ def _of_texts(source: CatalogSource) -> _Edges:
     for part in TEXT_PARTS:
         values = (created if part == "indexes" else source.listed(getattr(known, part))).values()
         for text in (text for value in values for text in texts_of(part, value)):
-            own, used = _holder(source, text), definition_binder().bind(text, known).references
+            own, used = _holder(source, text), known.binder.bind(text, known).references
             with_columns = {one.name for one in used if one.kind == "column"}
             for kind, name, member in sorted(used):
                 if kind == "routine":

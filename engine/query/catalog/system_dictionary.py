@@ -6,7 +6,6 @@ That dictionary never changes. Its catalog rows are therefore built once per pro
 from functools import cache
 
 from exdbsql.schema.catalogs.declarations import system_relations
-from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.lexer.stored_names import stored_name
 from exdbsql.schema.model.access import PUBLIC, STATISTICS_VIEWS, SUPERUSER, Access, Acl, Grant, ObjectKey, initial_acl
 from exdbsql.schema.model.dictionary import Dictionary
@@ -18,7 +17,7 @@ from exdbsql.schema.types.standard_domains import STANDARD_DOMAINS
 
 
 @cache
-def system_dictionary() -> Dictionary:
+def system_dictionary(new: type[Dictionary]) -> Dictionary:
     """The tables, views and domains of both system schemas, with their privileges."""
     tables, views, lists = {}, {}, {}
     initial = initial_acl("table", SUPERUSER).grants
@@ -33,6 +32,4 @@ def system_dictionary() -> Dictionary:
             lists[ObjectKey(one.kind, name)] = Acl(SUPERUSER, initial | {Grant(reader, "SELECT", SUPERUSER)})
     access = Access(objects=PersistentMap(lists))
     types: dict[str, SqlType] = {one.name: one for one in STANDARD_DOMAINS.values()}
-    return new_dictionary(
-        types=PersistentMap(types), tables=PersistentMap(tables), views=PersistentMap(views), access=access
-    )
+    return new(types=PersistentMap(types), tables=PersistentMap(tables), views=PersistentMap(views), access=access)

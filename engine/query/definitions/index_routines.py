@@ -15,7 +15,6 @@ from typing import Final
 from exdbsql.engine.query.binder.definitions import stored_expression
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import walk
-from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.lexer.stored_names import bare_name, schema_of, split_name, stored_schema
 from exdbsql.schema.model.dictionary import Dictionary
@@ -50,7 +49,7 @@ def reachable(dictionary: Dictionary, roots: Iterable[Routine]) -> Dictionary:
     named, types = named_objects(dictionary, roots)
     routines = {name: tuple(map(_behaviour, overloads)) for name, overloads in named.items()}
     schemas = frozenset(map(schema_of, (*routines, *types)))
-    return new_dictionary(
+    return dictionary.new(
         routines=persistent(routines),
         types=persistent(types),
         schemas=schemas,

@@ -10,7 +10,7 @@ from dataclasses import field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from exdbsql.engine.query.ir.expressions import Expr
-from exdbsql.schema.bound.refs import Ref
+from exdbsql.schema.model.refs import Ref
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass

@@ -7,11 +7,11 @@ from typing import Final
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.definitions.roles import report_change
+from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.txn.system.large_objects import LargeObjects, may_have_objects
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.changes.privilege_changes import change_access, with_owner, without_grantees
 from exdbsql.schema.changes.role_changes import role_in_use
-from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.model.access import LARGE_OBJECT, Access
 from exdbsql.schema.model.access_actions import DropOwned, DropRoles, GrantPrivileges, ReassignOwned, SetOwner
 from exdbsql.schema.model.ddl_statements import AccessChange, CreateDatabase, DdlStatement, DropDatabase

@@ -6,11 +6,11 @@ from typing import Any, Final
 from exdbsql.engine.query.binder.system.catalog_source import BoundSource
 from exdbsql.engine.query.catalog.readers import CatalogReader
 from exdbsql.engine.query.catalog.row_functions import Tuples, session_rows
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.query.functions.registry import Module
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.extensions.system_views import VIEWS
 from exdbsql.schema.catalogs.declarations import relations_in
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, SqlType
 

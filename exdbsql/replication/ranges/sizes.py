@@ -8,9 +8,9 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
+from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.txn.sequences import BLOCK, LARGEST_BLOCK
 from exdbsql.replication.ranges.intervals import ends
-from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import referenced_relations

@@ -1,7 +1,7 @@
 """Applies CREATE TABLE ... PARTITION OF, ATTACH PARTITION and DETACH PARTITION. The engine validates the rows."""
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.bound.binder import checked_definition, definition_binder
+from exdbsql.schema.bound.binder import checked_definition
 from exdbsql.schema.changes.partitions.bounds import stored_bound
 from exdbsql.schema.changes.partitions.copies import copy_member, copy_trigger, members_of
 from exdbsql.schema.changes.partitions.steps import Steps
@@ -136,7 +136,7 @@ def _check_column(dictionary: Dictionary, table: Table, own: Column, wanted: Col
     if own.collation != wanted.collation:
         message = f'child table "{table.name}" has different collation for column "{own.name}"'
         raise ProgrammingError(message, sqlstate=sqlstate.COLLATION_MISMATCH)
-    is_same = definition_binder().same_expression
+    is_same = dictionary.binder.same_expression
     for is_wrong, problem in (
         (wanted.not_null and not own.not_null, "must be marked NOT NULL"),
         (wanted.generated and not own.generated, "must be a generated column"),
@@ -157,7 +157,7 @@ def _check_constraints(dictionary: Dictionary, parent: Table, table: Table) -> N
         name = bare_name(check.name)
         if name not in own:
             raise _mismatch(f'child table is missing constraint "{name}"')
-        if not definition_binder().same_expression(own[name].expression, check.expression, table, dictionary):
+        if not dictionary.binder.same_expression(own[name].expression, check.expression, table, dictionary):
             raise _mismatch(f'child table "{table.name}" has different definition for check constraint "{name}"')
         if check.is_valid and not own[name].is_valid:
             message = f'constraint "{name}" conflicts with NOT VALID constraint on child table "{table.name}"'

@@ -5,7 +5,6 @@ from functools import lru_cache
 from itertools import pairwise
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import literal_value
@@ -62,7 +61,7 @@ def check_form(parent: Table, bound: Bound) -> None:
 def stored_bound(dictionary: Dictionary, parent: Table, name: str, written: Bound) -> Bound:
     """The stored form of the bound of the new partition `name`. Raises 42P17 if it is empty or overlaps another."""
     check_form(parent, written)
-    types = definition_binder().partition_key_types(dictionary, parent)
+    types = dictionary.binder.partition_key_types(dictionary, parent)
     bound = with_values(written, lambda text, position: _stored_value(text, types[position]))
     if bound.kind == "range" and _order(bound.lower, types) >= _order(bound.upper, types):
         lower, upper = values_sql(bound.lower, types), values_sql(bound.upper, types)

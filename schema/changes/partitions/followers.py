@@ -1,6 +1,5 @@
 """Checks and updates the tables of partition trees after any statement, including those that reach them by CASCADE."""
 
-from exdbsql.schema.bound.binder import definition_binder
 from exdbsql.schema.changes.partitions.bounds import with_values
 from exdbsql.schema.changes.partitions.copies import members_of
 from exdbsql.schema.changes.partitions.keys import check_enforceable, check_key_columns
@@ -27,7 +26,7 @@ def with_consistent_trees(before: Dictionary, made: Dictionary, statement: DdlSt
             continue
         if old is None and new.partition_key is not None:
             check_key_columns(new)
-            definition_binder().check_partition_key(made, new)
+            made.binder.check_partition_key(made, new)
         check_enforceable(made, new)
         if (place := new.partition_of) is not None:
             members = members_of(made, new.name)
@@ -42,7 +41,7 @@ def with_consistent_trees(before: Dictionary, made: Dictionary, statement: DdlSt
 
 def _with_new_label(before: Dictionary, made: Dictionary, name: str, action: RenameLabel) -> dict[str, Table]:
     parent = made.tables[name]
-    old, new = (definition_binder().partition_key_types(one, one.tables[name]) for one in (before, made))
+    old, new = (before.binder.partition_key_types(one, one.tables[name]) for one in (before, made))
     if old == new:
         return {}
     if parent.partition_key and parent.partition_key.strategy == "hash":

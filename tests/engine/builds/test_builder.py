@@ -19,9 +19,9 @@ from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.indexing.operator_classes import Term
 from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.rebuilds import build_index, duplicate_key, rekeyed
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error
 from exdbsql.schema.threads.steps import run_steps
 

@@ -5,7 +5,7 @@ import pytest
 import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.query.dictionary import Dictionary
 
 
 @pytest.mark.parametrize(("locks", "rows"), [("optimistic", []), ("wait", [(9,)])])

@@ -18,8 +18,8 @@ from exdbsql.engine.history.recorder import ARCHIVE, History
 from exdbsql.engine.history.segments import SegmentFiles
 from exdbsql.engine.log.redo import Redo
 from exdbsql.engine.placement.settings import StorageSettings
+from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.txn.large import publication
-from exdbsql.schema.dictionary import new_dictionary
 from exdbsql.schema.errors import Error, OperationalError
 
 

@@ -14,8 +14,8 @@ from exdbsql.engine.compat.level_2.clients import dictionary_for_client
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.settings import StorageSettings
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.monitoring.status import database_status
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 
 
@@ -112,7 +112,9 @@ def test_the_option_is_kept(database, sql, create):
     assert places(database) == {"t": "disk", "other": "memory"}
     assert sql("SELECT reloptions FROM pg_class WHERE relname = 't'").fetchall() == [(None,)]  # for pg_dump
     made = database.engine.dictionary
-    copies = [dictionary_from_wire(to_wire(made)) for to_wire in (dictionary_to_wire, dictionary_for_client)]
+    copies = [
+        dictionary_from_wire(Dictionary, to_wire(made)) for to_wire in (dictionary_to_wire, dictionary_for_client)
+    ]
     assert {one.table("t").storage for one in (*copies, exdbsql.load_dictionary(made.to_sql()))} == {"disk"}
     sql("ALTER TABLE t RESET (storage)")
     assert database.engine.dictionary.table("t").storage == "auto"

@@ -30,10 +30,10 @@ from uuid import UUID
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.binder.system.system_relations import new_source
 from exdbsql.engine.query.catalog.object_names import ObjectNames
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.query.functions.output_forms import with_names_of_oids
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.types.text_types import value_to_text

@@ -11,8 +11,8 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.memory import table_scans
 from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.tables.shortcuts import Shortcuts
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn import table_scan
-from exdbsql.schema.dictionary import Dictionary
 
 SCRIPT = """
 CREATE TABLE t (id integer PRIMARY KEY, g integer NOT NULL, a integer, d numeric(8, 2) NOT NULL);

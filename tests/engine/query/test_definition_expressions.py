@@ -4,8 +4,8 @@ import pytest
 
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 
 ROW = "(1, -7, 'Ab', '{\"k\": [1, 2], \"x\": null}', '{3,4,5}', '2024-02-29', 2.50, true)"
 COLUMNS = '(id integer primary key, n integer, s text, j jsonb, a integer[], d date, m numeric(6,2), "Is it" boolean)'

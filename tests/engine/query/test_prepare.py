@@ -5,9 +5,9 @@ import threading
 import pytest
 
 from exdbsql.engine.database import Database
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import DataError, Error, IntegrityError, ProgrammingError
 from tests.row_writes import writing
 

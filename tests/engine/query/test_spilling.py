@@ -16,9 +16,9 @@ from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.disk import contents
 from exdbsql.engine.placement import settings
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.query.runtime.spilling import row_file
 from exdbsql.engine.txn import serializable
-from exdbsql.schema.dictionary import Dictionary
 
 pytestmark = pytest.mark.memory_store  # The tests move their own tables.
 

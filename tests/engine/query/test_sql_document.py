@@ -7,10 +7,10 @@ import pytest
 import exdbsql
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.binder.functions.calls import FORMS
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.prepare import Planner
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.domains import ELEMENT_CHECK, FIELD_CHECK
 

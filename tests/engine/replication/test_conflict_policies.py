@@ -7,6 +7,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.mvcc.dots import conflict_log
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.distribution.shipment import RowFilter
 from exdbsql.schema.threads.steps import run_steps
@@ -77,7 +78,7 @@ def test_the_parameter_is_kept(start, create, policy):
     (node,) = start("newest", 1)
     node.run(f"CREATE {create}")
     made = node.engine.dictionary
-    copies = made, dictionary_from_wire(dictionary_to_wire(made)), exdbsql.load_dictionary(made.to_sql())
+    copies = made, dictionary_from_wire(Dictionary, dictionary_to_wire(made)), exdbsql.load_dictionary(made.to_sql())
     assert {str(one.table("u").on_conflict) for one in copies} == {policy}
     assert node.rows("SELECT reloptions FROM pg_class WHERE relname = 'u'") == [(None,)]
 

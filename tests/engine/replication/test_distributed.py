@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError, IntegrityError, ProgrammingError
 from exdbsql.schema.threads.steps import run_steps
 from logged_ddl import apply_ddl

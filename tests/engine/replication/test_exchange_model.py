@@ -20,9 +20,9 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import read
 from exdbsql.engine.mvcc.dots.version_vectors import merged
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.replication.resolution import KEEP_SOURCE, KEEP_TARGET
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.threads.steps import run_steps
 from tests.row_writes import writing

@@ -8,8 +8,8 @@ import pytest
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.durability.replay import Replay
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError, ProtocolError
 from exdbsql.schema.types.codec import pack, unpack
 from logged_ddl import apply_ddl

@@ -12,8 +12,8 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc.encoding.layouts import Layouts
 from exdbsql.engine.placement import settings
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.replication.snapshot_import import SnapshotImport
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ProtocolError
 
 SCHEMA = """

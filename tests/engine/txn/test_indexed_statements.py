@@ -13,8 +13,8 @@ from exdbsql.engine.mvcc.base import batches, sorted_set
 from exdbsql.engine.mvcc.indexing import grouped_entries
 from exdbsql.engine.mvcc.memory import store as memory_store
 from exdbsql.engine.mvcc.memory import table_scans
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.query.runtime import scans
-from exdbsql.schema.dictionary import Dictionary
 
 INDEXES = [
     "(a, b)",

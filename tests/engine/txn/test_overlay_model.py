@@ -12,9 +12,9 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from exdbsql.engine.database import Database
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.transaction import Savepoint, Transaction
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError, IntegrityError
 from tests.row_writes import writing
 

@@ -5,8 +5,8 @@ from contextlib import closing
 import pytest
 
 import exdbsql
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 
 SETUP = """CREATE TABLE t (a integer, b varchar(5)); INSERT INTO t VALUES (1, 'x'), (2, 'x');
@@ -124,7 +124,7 @@ def test_a_view_survives_a_restart(tmp_path):
 def test_the_definition_round_trips():
     script = "CREATE VIEW v AS SELECT 1 AS a; CREATE MATERIALIZED VIEW m (a integer) AS SELECT a FROM v"
     made = Dictionary().with_all(parse_ddl(script))
-    assert dictionary_from_wire(dictionary_to_wire(made)) == made
+    assert dictionary_from_wire(Dictionary, dictionary_to_wire(made)) == made
     assert Dictionary().with_all(parse_ddl(made.to_sql())) == made
 
 

@@ -9,6 +9,7 @@ import pytest
 
 import exdbsql
 from exdbsql.api import load_dictionary
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.lexer.statements import split_statements
@@ -64,7 +65,7 @@ def test_definitions_survive_every_form_that_carries_them(tmp_path, database):
         assert run(con, EVERYTHING) is None
         made = source.dictionary
         assert state_after_crash(tmp_path / "db") == state_of(source)
-        assert dictionary_from_wire(dictionary_to_wire(made)) == made
+        assert dictionary_from_wire(Dictionary, dictionary_to_wire(made)) == made
         assert canonical(made).difference(made) == []
         dump = DumpScript(made, "")
         script = "\n".join([*dump.before_rows(), *dump.after_rows({})])

@@ -9,6 +9,7 @@ from exdbsql.api import load_dictionary
 from exdbsql.database.database import Database
 from exdbsql.engine.compat.level_2.clients import dictionary_for_client
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.dump_script import DumpScript
@@ -51,8 +52,8 @@ def test_errors_name_the_extension(con):
 
 def test_a_schema_survives_its_script_and_its_wire_form(con):
     dictionary = load_dictionary(SCHEMA)
-    assert dictionary_from_wire(dictionary_to_wire(dictionary)) == dictionary
-    assert dictionary_from_wire(dictionary_for_client(dictionary)) == dictionary
+    assert dictionary_from_wire(Dictionary, dictionary_to_wire(dictionary)) == dictionary
+    assert dictionary_from_wire(Dictionary, dictionary_for_client(dictionary)) == dictionary
     assert canonical(dictionary).difference(dictionary) == []
     assert "extension citext" in load_dictionary("CREATE EXTENSION citext").difference(load_dictionary(""))[0]
     for statement in DumpScript(dictionary, "").before_rows():
@@ -105,7 +106,7 @@ def test_each_database_has_its_own_extensions(database):
             assert run(other, "INSERT INTO t DEFAULT VALUES RETURNING c = 'e'") == [(True,)]
             assert failure(other, "DROP EXTENSION unaccent").sqlstate == "2BP01"
         dictionary = database.engine.dictionary
-        assert dictionary_from_wire(dictionary_to_wire(dictionary)) == dictionary
+        assert dictionary_from_wire(Dictionary, dictionary_to_wire(dictionary)) == dictionary
         run(first, "DROP DATABASE e")
         assert list(database.engine.dictionary.extensions) == ["pg_trgm"]
 

@@ -8,7 +8,7 @@ import pytest
 import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.model.system_tables import OUTCOMES, UPDATE_COUNTS
 from waiting import eventually
 

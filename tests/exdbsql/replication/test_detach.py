@@ -13,10 +13,10 @@ import exdbsql as exdb
 from exdbsql.client.remote_session import connect_remote
 from exdbsql.common.address import Address
 from exdbsql.engine.database import Database
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.replication.detachment import KeptTables
 from exdbsql.replication.discarded_rows import write_script
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.types import codec
 from exdbsql.server.service import SqlService
 from tests.row_writes import writing

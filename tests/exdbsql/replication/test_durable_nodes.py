@@ -13,8 +13,8 @@ import exdbsql as exdb
 from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.replica.replica import ReplicaConfig
 from exdbsql.engine.log.wal import CheckpointFile
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.replication.node_storage import NodeStorage
-from exdbsql.schema.dictionary import Dictionary
 from waiting import eventually
 
 from ..real_nodes import SCHEMA, Nodes, nodes

@@ -8,6 +8,7 @@ import pytest
 
 import exdbsql as exdb
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.replication import early_data
@@ -22,7 +23,6 @@ from exdbsql.replication.early_data import (
     put_together,
 )
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.schema.types import codec
 from tests.row_writes import writing

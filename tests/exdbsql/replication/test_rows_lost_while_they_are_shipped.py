@@ -17,9 +17,9 @@ from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.dots.version_vectors import Dots
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.replication.exchange_store import ClusterExchangeStore
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ClusterError, Error
 from tests.row_writes import writing
 

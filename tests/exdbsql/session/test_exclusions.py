@@ -7,6 +7,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.compat.level_2.clients import dictionary_for_client
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire
 from waiting import DEADLINE_S, eventually
 
@@ -272,7 +273,7 @@ def test_a_row_is_checked_against_a_commit_during_its_routine(database, constrai
 def test_clients_get_the_constraint_apart_from_the_indexes_that_released_ones_read(database):
     dictionary = database.engine.dictionary
     packed = dictionary_for_client(dictionary)
-    assert dictionary_from_wire(packed).indexes["once"] == dictionary.indexes["once"]
+    assert dictionary_from_wire(Dictionary, packed).indexes["once"] == dictionary.indexes["once"]
     assert {len(index) for index in packed["indexes"]} == {7}
 
 

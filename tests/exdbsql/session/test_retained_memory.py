@@ -11,12 +11,12 @@ import exdbsql as exdb
 from exdbsql.commands.planning import cache_budget
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.monitoring import statements
 from exdbsql.pgwire.backend import message
 from exdbsql.pgwire.handler import MessageHandler
 from exdbsql.pgwire.output import Output
 from exdbsql.scheduling.executors import Executor
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.memory import caches
 from exdbsql.session.limits import memory_budget
 from exdbsql.session.transactions import held_state

@@ -5,6 +5,7 @@ import re
 import pytest
 
 import exdbsql
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import Error
 
@@ -257,7 +258,7 @@ def test_the_script_of_a_dictionary_has_the_policies(admin):
 def test_a_reader_that_lacks_policies_finds_no_tables(admin):
     packed = dictionary_to_wire(admin.session.dictionary)
     assert "tables" not in packed
-    assert dictionary_from_wire(packed).policies == admin.session.dictionary.policies
+    assert dictionary_from_wire(Dictionary, packed).policies == admin.session.dictionary.policies
 
 
 @pytest.fixture

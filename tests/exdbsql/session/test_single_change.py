@@ -8,7 +8,7 @@ import pytest
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError, ProgrammingError
 
 INSERT = "INSERT INTO t VALUES (?, ?, ?)"

@@ -4,7 +4,7 @@ import pytest
 
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.errors import ProgrammingError
 
 SETUP = """

@@ -2,8 +2,8 @@
 
 import pytest
 
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import DatabaseError, NotSupportedError
 from exdbsql.schema.model.ddl_actions import AddColumn, DropColumn, SetDefault, SetNotNull, SetType
@@ -55,7 +55,7 @@ def test_a_script_holds_everything_in_an_order_that_can_be_executed(made: Dictio
     assert (back.to_sql(), back.digest()) == (script, with_views.digest())
     assert script.index("CREATE VIEW b") < script.index("CREATE VIEW a")
     assert "ALTER TABLE ring_a ADD CONSTRAINT ra FOREIGN KEY (b) REFERENCES ring_b (id);" in script
-    assert dictionary_from_wire(unpack(pack(dictionary_to_wire(with_views)))) == with_views
+    assert dictionary_from_wire(Dictionary, unpack(pack(dictionary_to_wire(with_views)))) == with_views
 
 
 def test_sequences_of_columns(made: Dictionary) -> None:

@@ -4,8 +4,8 @@ import pickle
 
 import pytest
 
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import DatabaseError, DataError, ProgrammingError
 from exdbsql.schema.model.ddl_statements import CreateType, DropType
@@ -161,7 +161,7 @@ def test_dictionaries_print_and_travel_with_their_types() -> None:
     )
     back = after(made.to_sql())
     assert (back.digest(), back.types, back.tables) == (made.digest(), made.types, made.tables)
-    assert dictionary_from_wire(unpack(pack(dictionary_to_wire(made)))) == made
+    assert dictionary_from_wire(Dictionary, unpack(pack(dictionary_to_wire(made)))) == made
 
 
 def test_differences_name_types() -> None:

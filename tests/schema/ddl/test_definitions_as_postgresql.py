@@ -2,8 +2,8 @@
 
 import pytest
 
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error
 
 BASE = """

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.files import canonical, definitions_in, schema_text
 from exdbsql.schema.dictionary_wire import dictionary_to_wire
 from exdbsql.schema.errors import DatabaseError, OperationalError, ProgrammingError
@@ -13,7 +14,7 @@ SCHEMA = "-- The shop.\ncreate table customers (id int primary key, name text);\
 
 def load_schema(source):
     with schema_text(source) as text:
-        return definitions_in(text, source)
+        return definitions_in(text, source, Dictionary())
 
 
 @pytest.fixture

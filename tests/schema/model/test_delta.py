@@ -8,8 +8,8 @@ import pytest
 
 import exdbsql.engine.query.prepare  # noqa: F401  (registers the binder)
 from exdbsql.engine.ddl.alterations import check_expressions
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
 from exdbsql.schema.model import dependencies
@@ -171,7 +171,7 @@ def conflicts(first, second):
 @pytest.mark.parametrize("text", STATEMENTS)
 def test_a_delta_gives_its_own_result_and_current_lookups(text):
     after, delta = outcome(text)
-    applied = apply_delta(dictionary_from_wire(dictionary_to_wire(base())), delta).dictionary
+    applied = apply_delta(dictionary_from_wire(Dictionary, dictionary_to_wire(base())), delta).dictionary
     assert contents(applied) == contents(after)
     anew = Dictionary(
         oids=after.oids, **{name: getattr(after, name) for name in after.__match_args__ if not name.startswith("_")}
@@ -236,7 +236,7 @@ def test_further_relations_must_be_unchanged():
 
 def test_applying_reads_no_sql(monkeypatch):
     delta = outcome("CREATE VIEW counting AS SELECT nextval('counter') AS n FROM lone")[1]
-    restored = dictionary_from_wire(dictionary_to_wire(base()))
+    restored = dictionary_from_wire(Dictionary, dictionary_to_wire(base()))
     for reader in ("code_references", "read_relations", "expression_terms"):
         monkeypatch.setattr(dependencies, reader, None)
     assert [view.name for view in apply_delta(restored, delta).dictionary.views_reading("lone")] == ["counting"]

@@ -4,8 +4,8 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import ProgrammingError, ProtocolError
 from exdbsql.schema.model.ddl_statements import CreateIndex, CreateTable
@@ -146,7 +146,7 @@ def test_a_dictionary_travels_with_ids_and_version() -> None:
         create table u (a numeric(5,2)); drop table u; create local table v (at timestamp(3) with time zone);
         create unique index i on v (at desc);
     """)
-    assert dictionary_from_wire(unpack(pack(dictionary_to_wire(made)))) == made
+    assert dictionary_from_wire(Dictionary, unpack(pack(dictionary_to_wire(made)))) == made
 
 
 @pytest.mark.parametrize(
@@ -158,7 +158,7 @@ def test_a_dictionary_travels_with_ids_and_version() -> None:
 )  # fmt: skip
 def test_what_is_no_dictionary_is_refused(garbage: object) -> None:
     with pytest.raises(ProtocolError, match="malformed dictionary data"):
-        dictionary_from_wire(garbage)
+        dictionary_from_wire(Dictionary, garbage)
 
 
 def test_differences_are_told_in_lines() -> None:
@@ -189,7 +189,7 @@ def test_every_dictionary_has_the_public_class():
     loaded = exdbsql.load_dictionary("CREATE TABLE t (n int)")
     with exdbsql.Database("test", Engine(loaded)) as database:
         current = database.dictionary
-    for one in (exdbsql.Dictionary(), loaded, current, dictionary_from_wire(dictionary_to_wire(loaded))):
+    for one in (exdbsql.Dictionary(), loaded, current, dictionary_from_wire(Dictionary, dictionary_to_wire(loaded))):
         made = one.with_all(statements)
         assert type(one) is type(made) is exdbsql.Dictionary
         assert "CREATE TABLE added" in made.to_sql()

@@ -9,8 +9,8 @@ from exdbsql.database.database import Database
 from exdbsql.engine.compat.level_2.clients import dictionary_for_client
 from exdbsql.engine.compat.level_2.gate import newer_forms
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.delta import apply_delta, delta_between, delta_from_wire, delta_to_wire
@@ -74,8 +74,8 @@ def test_new_column_types_need_feature_level_3(kind):
     made = after(f"CREATE TABLE t (c {kind})")
     assert list(newer_forms(Dictionary(), made))
     packed = dictionary_for_client(made)
-    assert dictionary_from_wire(packed).tables == made.tables
-    assert not list(newer_forms(Dictionary(), dictionary_from_wire(packed | {"newer": {}})))
+    assert dictionary_from_wire(Dictionary, packed).tables == made.tables
+    assert not list(newer_forms(Dictionary(), dictionary_from_wire(Dictionary, packed | {"newer": {}})))
 
 
 def test_the_driver_takes_names_or_oids_and_returns_strings(con):

@@ -7,8 +7,8 @@ from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
 from exdbsql.api import load_dictionary
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.model.ddl_statements import CreateIndex, CreateTable

@@ -12,7 +12,7 @@ import forked
 from exdbsql.common.address import Address
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.server.service import SqlService
 
 EXDBSQL = [sys.executable, "-m", "exdbsql.shell.cli", "shell"]

@@ -32,9 +32,9 @@ from exdbsql.engine.durability import checkpoints
 from exdbsql.engine.log.wal import log as engine_log
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.shipment import TableShipment
 from exdbsql.schema.errors import ConflictError

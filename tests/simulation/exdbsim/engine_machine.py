@@ -19,6 +19,7 @@ from zlib import crc32
 from exdbsql.cluster.replica.applier import SpoolWithHead
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.engine.database import Database
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.engine.query.runtime.digests import table_digest
 from exdbsql.engine.txn.commits import PreparedCommit
@@ -28,7 +29,6 @@ from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
 from exdbsql.replication.state_machine import CLOSE, transaction_command
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.difference import Sides
 from exdbsql.schema.model.table import TableKind

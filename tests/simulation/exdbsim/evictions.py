@@ -12,9 +12,9 @@ from exdbsim.checks import Violation
 from exdbsim.scenario import MemoryLog, Scenario, ScenarioNetwork
 from exdbsql.cluster.exchange import tasks
 from exdbsql.engine.database import Database
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.replication import pieces
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.distribution.shipment import RowChoice
 from exdbsql.schema.errors import ConflictError
 

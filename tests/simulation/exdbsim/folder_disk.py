@@ -20,8 +20,8 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.durability.table_files import close_disk
 from exdbsql.engine.log import padding
 from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.replication.node_storage import NodeStorage
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.model.table import TableKind
 

@@ -16,7 +16,7 @@ from exdbsql.engine.query.ir.plan import output_columns
 from exdbsql.engine.query.semantics.collation_keys import result_collations
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, table_source
-from exdbsql.schema.bound.binder import definition_binder, explicit_query
+from exdbsql.schema.bound.binder import explicit_query
 from exdbsql.schema.catalogs.declarations import relations_in
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.statements import split_statements
@@ -70,7 +70,8 @@ class BoundSource(CatalogSource):
         return Updatability(self.dictionary)
 
     def system(self, database: str = "") -> CatalogSource:
-        return _system_source(database, not database or self.access.is_member(self.role, SUPERUSER, inherited=True))
+        is_owner = not database or self.access.is_member(self.role, SUPERUSER, inherited=True)
+        return _system_source(self.dictionary.new, database, is_owner)
 
     def _query(self, name: str) -> str:
         return (self.dictionary.views.get(name) or self.dictionary.tables[name]).query or ""
@@ -148,7 +149,7 @@ class BoundSource(CatalogSource):
 
     def _statement_sql(self, text: str, routine: Routine | None = None) -> str:
         if self.names.extensions:
-            text = definition_binder().qualified_statement(text, routine, self.names)
+            text = self.dictionary.binder.qualified_statement(text, routine, self.names)
         return shown_text(text, self.names)
 
     def query_sql(self, name: str) -> str:
@@ -173,7 +174,7 @@ class _SystemSource(BoundSource):
 
 
 @lru_cache(maxsize=8)
-def _system_source(database: str, is_owner: bool) -> BoundSource:
+def _system_source(new: type[Dictionary], database: str, is_owner: bool) -> BoundSource:
     """The system relations, as their owner or another role sees them in a database of this name."""
     path = SearchPath(user=SUPERUSER if is_owner else PUBLIC, default_database=database)
-    return _SystemSource(Names(system_dictionary(), path))
+    return _SystemSource(Names(system_dictionary(new), path))

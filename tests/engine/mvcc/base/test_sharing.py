@@ -12,8 +12,8 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.durability.image import image, load
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import changes_to_wire, read
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.write_set import WriteSet, write_set_of
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.types.codec import pack, unpack_tuples
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.interval import Interval

@@ -7,9 +7,9 @@ import pytest
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.base import sorted_set
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from tests.row_writes import writing
 
 DDL = "CREATE TABLE t (id integer PRIMARY KEY, a integer, b integer NOT NULL); CREATE INDEX t_a ON t (a); CREATE INDEX t_ba ON t (b, a);"

@@ -6,9 +6,9 @@ import pytest
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.base.versions import ROWS
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from tests.row_writes import writing
 
 

@@ -10,9 +10,9 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.memory import scan_cache
 from exdbsql.engine.mvcc.memory.scan_replay import applied, replayed
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError, OperationalError
 from tests.row_writes import writing
 

@@ -13,7 +13,7 @@ from exdbsql.engine.mvcc.base import sorted_set
 from exdbsql.engine.mvcc.indexing import term_search
 from exdbsql.engine.mvcc.indexing.operator_classes import AtLeast, Overlap, Prefix, Span, Term
 from exdbsql.engine.mvcc.indexing.postings import Postings
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.errors import Error
 from interleaving import at_each_collection, at_each_line, intruders
 

@@ -6,8 +6,8 @@ from rows_read import two_sizes
 import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.query.library import row_versions
-from exdbsql.schema.dictionary import Dictionary
 
 SCRIPT = """
 CREATE TABLE t (id integer PRIMARY KEY, kind integer NOT NULL, n integer NOT NULL, parent integer, flag boolean,

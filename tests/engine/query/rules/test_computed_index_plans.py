@@ -10,7 +10,7 @@ from long_runs import soak_after
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.query.dictionary import Dictionary
 
 COLUMNS = "(id integer PRIMARY KEY, name text, a integer, b integer, status text NOT NULL, m numeric, gone boolean)"
 INDEXES = [

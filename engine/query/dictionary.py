@@ -3,8 +3,10 @@
 from collections.abc import Mapping
 from typing import Final, Self, cast
 
+from exdbsql.engine.query.bound.service import BINDER
 from exdbsql.schema.changes.apply import apply_ddl
 from exdbsql.schema.model import dictionary as model
+from exdbsql.schema.model.binder import Binder
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.script import dictionary_sql
 from exdbsql.schema.model.search_path import STORED_PATH, Names
@@ -16,6 +18,14 @@ class Dictionary(model.Dictionary):
     """An immutable set of definitions. ``Dictionary()`` is empty."""
 
     __slots__ = ()
+
+    @property
+    def binder(self) -> Binder[model.Dictionary]:
+        return BINDER
+
+    @property
+    def new(self) -> type[model.Dictionary]:
+        return Dictionary
 
     def with_ddl(self, stmt: DdlStatement) -> Self:
         preview = self._preview

@@ -1,0 +1,54 @@
+"""The interface of a dictionary's binder. :mod:`exdbsql.engine.query.bound` implements it."""
+
+from collections.abc import Callable, Sequence
+from typing import Any, Generic, NamedTuple, Protocol, TypeVar
+
+from exdbsql.schema.errors import Error
+from exdbsql.schema.extensions.manifests import Manifest
+from exdbsql.schema.model.refs import Changes, Ref
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.stored_texts import StoredText
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.types.sql_types import SqlType
+
+D = TypeVar("D")
+
+
+class Definition(Protocol):
+    """A stored text with the meaning of each name in it.
+
+    Attributes:
+        error: why it does not bind. It then knows only the objects that it has by their stored names.
+    """
+
+    error: Error | None
+
+    @property
+    def references(self) -> set[Ref]:
+        """The objects that it uses."""
+
+    @property
+    def routines(self) -> dict[int, Routine]:
+        """The routine of each call, by the offset of the call."""
+
+    def is_equivalent(self, other: Any, changes: Changes) -> bool:
+        """Whether the names in another spelling of its tree mean the same after the changes."""
+
+
+class Binder(NamedTuple, Generic[D]):
+    """The functions of the binder, which document them. `D` is the dictionary."""
+
+    bind: Callable[[StoredText, D], Definition]
+    printed: Callable[[Any, Changes, D, bool], str]
+    explicit: Callable[[Any, Changes, D], str]
+    retyped: Callable[[StoredText, str, D, D], str]
+    row_type: Callable[[str, D], SqlType]
+    column_names: Callable[[str, D], Sequence[str]]
+    qualified_statement: Callable[[str, Routine | None, Any], str]
+    same_expression: Callable[[str, str, Table, D], bool]
+    result_type: Callable[[str, D], str]
+    is_built_in_function: Callable[[str], bool]
+    is_member: Callable[[Manifest, str, Sequence[str] | None], bool]
+    partition_key_types: Callable[[D, Table], list[SqlType]]
+    check_partition_key: Callable[[D, Table], None]
+    check_row_filter: Callable[[D, Table, str], None]
