@@ -2,37 +2,55 @@
 
 As in PostgreSQL, its constants keep their types, and its implicit casts become explicit. Its operators and functions are
 then chosen again. Releases read the old text under the new type, so that is done if the result would be invalid.
+
+Checks and indexes run in UTC. If a column gains or loses its time zone, the constants that it is compared with therefore
+convert now, in the author's zone, like the rows.
 """
 
 from contextlib import suppress
 
+from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.binder.definitions import ROW_REL, stored_expression
 from exdbsql.engine.query.binder.printing.deparse import deparse
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.bound.definition import BoundDefinition
+from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.definitions.expression_checks import is_volatile
+from exdbsql.engine.query.filters.constants import constant_sql
+from exdbsql.engine.query.functions.conversions import convert
+from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
-from exdbsql.schema.lexer.identifiers import quote_text
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.nested_types import is_user_defined
-from exdbsql.schema.types.sql_types import BIGINT, TEXT, TIMESTAMP, TIMESTAMPTZ, VARCHAR, SqlType
+from exdbsql.schema.syntax.tree import children, find_all, walk
+from exdbsql.schema.syntax.unparse import unparse
+from exdbsql.schema.types.nested_types import is_user_defined, with_element
+from exdbsql.schema.types.sql_types import BIGINT, DATE, TEXT, TIMESTAMP, TIMESTAMPTZ, VARCHAR, SqlType
 from exdbsql.schema.types.type_names import stored_type_sql
 from exdbsql.schema.values import date_style
-from exdbsql.schema.values.input_clock import at_time
 
 
 def retyped_text(stored: StoredText, table: str, before: Dictionary, after: Dictionary) -> str:
     """The new text of a default, a check, a generated column or an index."""
+    text = _with_old_types(stored, table, before, after)
     old, new = before.tables[table], after.tables[table]
-    if stored.place == "check" and (zoned := _with_zoned_bounds(stored, old, before, after)):
-        return zoned
+    rezoned = {
+        one for one in referenced_columns(text) if _has_zone(old.column(one).type) != _has_zone(new.column(one).type)
+    }
+    if rezoned and date_style.current.get().zone is not None:
+        with suppress(DataError, NotSupportedError, ProgrammingError):
+            return _with_zoned_bounds(text, rezoned, new, after)
+    return text
+
+
+def _with_old_types(stored: StoredText, table: str, before: Dictionary, after: Dictionary) -> str:
+    old, new = before.tables[table], after.tables[table]
     if not all(_keeps_casts(old.column(one).type, new.column(one).type) for one in referenced_columns(stored.text)):
         with suppress(DataError, NotSupportedError, ProgrammingError):
             typed = _with_implicit_casts(stored.text, table, before)
@@ -45,21 +63,48 @@ def retyped_text(stored: StoredText, table: str, before: Dictionary, after: Dict
     return stored.text if text == stored.text or BoundDefinition(stored._replace(text=text), after).error else text
 
 
-def _with_zoned_bounds(check: StoredText, old: Table, before: Dictionary, after: Dictionary) -> str | None:
-    """If columns only get a time zone, their bounds convert in the author's zone like the rows. Checks run in UTC."""
-    types = [(old.column(one).type, after.tables[old.name].column(one).type) for one in referenced_columns(check.text)]
-    changes = {(was.unconstrained, now.unconstrained) for was, now in types if was != now}
-    if changes != {(TIMESTAMP, TIMESTAMPTZ)} or date_style.current.get().zone is None:
-        return None
-    former, bound, edits = BoundDefinition(check._replace(owner=old), before), BoundDefinition(check, after), {}
-    for start, kind in bound.log.constants.items():
-        if (former.log.constants.get(start, kind).unconstrained, kind.unconstrained) in changes:
-            token = bound.token(start)
-            with suppress(DataError):  # such as 'now'
-                local = at_time(None, TIMESTAMP.parse, token.value)
-                moment = TIMESTAMPTZ.parse(date_style.DEFAULT.run(TIMESTAMP.format, local))
-                edits[start, token.end] = quote_text(date_style.DEFAULT.run(TIMESTAMPTZ.format, moment))
-    return bound.edited(edits) if edits else None
+def _with_zoned_bounds(text: str, rezoned: set[str], table: Table, after: Dictionary) -> str:
+    """The text in which the constants beside some columns have a zone, or lack it, like these columns."""
+    binder, root = _binder_for(text, table, after)
+    constants: dict[syntax.Node, str] = {}
+    for node in (one for one in reversed(list(walk(root))) if _compares(one) and one not in binder.context.called):
+        operands = {one: binder.bind(one) for one in children(node) if isinstance(one, syntax.Expression)}
+        zoned = {one: _has_zone(value.type) for one, value in operands.items() if value.type and _is_moment(value.type)}
+        wanted = {zoned[one] for one in zoned if rezoned & _columns_in(one)}
+        for one, has_zone in zoned.items():
+            if wanted == {not has_zone} and not (_columns_in(one) or is_volatile(operands[one])):
+                constants[one] = _converted(operands[one], after)
+        if constants and isinstance(node, syntax.Call):  # Its type may change, so the outer nodes need another pass.
+            break
+    if not constants:
+        return text
+    return _with_zoned_bounds(canonical_text(unparse(root, "a definition", constants.get), ""), rezoned, table, after)
+
+
+def _converted(moment: Expr, dictionary: Dictionary) -> str:
+    """A constant for the same moment, which has a zone if the expression has none, and the reverse."""
+    target = with_element(moment.known_type, lambda one: TIMESTAMP if _has_zone(one) else TIMESTAMPTZ)
+    module, compiler = expression_compiler(Definitions(dictionary, {}), {})
+    return constant_sql(compile_function(module, ["txn"], compiler.value(convert(moment, target)))(None), target)
+
+
+def _compares(node: syntax.Node) -> bool:
+    """Whether a node would give two moments a common type."""
+    if isinstance(node, syntax.Call):
+        return node.name in ("coalesce", "greatest", "least", "nullif")
+    return isinstance(node, syntax.Operation | syntax.IsDistinct | syntax.Between | syntax.InList)
+
+
+def _columns_in(node: syntax.Node) -> set[str]:
+    return {one.parts[-1] for one in find_all(node, syntax.ColumnRef)}
+
+
+def _is_moment(kind: SqlType) -> bool:
+    return (kind.element or kind).unconstrained in (DATE, TIMESTAMP, TIMESTAMPTZ)
+
+
+def _has_zone(kind: SqlType) -> bool:
+    return (kind.element or kind).unconstrained == TIMESTAMPTZ
 
 
 def _keeps_casts(old: SqlType, new: SqlType) -> bool:
@@ -78,12 +123,17 @@ def _is_replacement(typed: str, stored: StoredText, table: str, after: Dictionar
     return _with_implicit_casts(typed, table, after) != _with_implicit_casts(stored.text, table, after)
 
 
-def _with_implicit_casts(text: str, table: str, dictionary: Dictionary) -> str:
-    context, node, _ = stored_expression(text, dictionary, dictionary.tables[table], ROW_REL, "a definition")
+def _binder_for(text: str, table: Table, dictionary: Dictionary) -> tuple[ExpressionBinder, syntax.Expression]:
+    context, node, _ = stored_expression(text, dictionary, table, ROW_REL, "a definition")
     scope = Scope(context)
-    scope.add(table_source(dictionary.tables[table], table, ROW_REL))
-    binder = ExpressionBinder(context, scope, QueryBinder(context), "a definition")
-    return canonical_text(deparse(binder, node, text, context.names, pretty=False), "")
+    scope.add(table_source(table, table.name, ROW_REL))
+    return ExpressionBinder(context, scope, QueryBinder(context), "a definition"), node
+
+
+def _with_implicit_casts(text: str, table: str, dictionary: Dictionary) -> str:
+    binder, node = _binder_for(text, dictionary.tables[table], dictionary)
+    printed = date_style.DEFAULT.run(lambda: deparse(binder, node, text, binder.context.names, pretty=False))
+    return canonical_text(printed, "")
 
 
 def _with_typed_strings(bound: BoundDefinition, other: BoundDefinition) -> str:
