@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from exdbsql.engine.query.binder.routines.simple_expressions import bind_expression
-from exdbsql.engine.query.ir.expressions import Call, Const, Expr
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
 from exdbsql.engine.query.ir.per_dictionary import reads_dictionary
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.semantics.plan_dependencies import recorded_names
@@ -157,6 +157,8 @@ def bind_simple(sql: nodes.Sql, variables: VisibleVariables, names: Names, decla
     if bound is None:
         return None
     known = names.dictionary
+    if isinstance(bound.expr, Param) and bound.expr.known_type.is_record:  # RETURN NEW reads no labels.
+        needed -= {one.name for one in bound.expr.known_type.scalar_types if one.is_enum}
     needs_statement = ALL_NAMES in needed or reads_dictionary(bound.expr) or any(map(names.is_relation, needed))
     depends = bool(bound.context.requirements) or any(name in known.routines or name in known.types for name in needed)
     return Simple(bound.expr, bound.uses, not (depends or needs_statement), needs_statement)

@@ -9,6 +9,7 @@ from dataclasses import field
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
+from exdbsql.engine.query.functions.enum_versions import in_present_version
 from exdbsql.engine.query.functions.relative_dates import relative_date
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
 from exdbsql.engine.query.ir.per_dictionary import PerDictionary
@@ -271,7 +272,7 @@ class StatementContext:
         if slot == len(self.slots):
             self.slots.append(Slot(kind, given=True))
             self.placeholders.count += 1
-        return Param(kind, True, slot)
+        return in_present_version(self.dictionary, Param(kind, True, slot))
 
     def variable_fields(self, variable: Variable) -> list[tuple[str, Expr]]:
         """The names and values of the fields of a variable."""

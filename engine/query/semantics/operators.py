@@ -20,6 +20,7 @@ from exdbsql.engine.query.functions.conversions import (
     with_fields,
     without_padding,
 )
+from exdbsql.engine.query.functions.enum_versions import are_versions, in_present_version, in_version
 from exdbsql.engine.query.functions.output_forms import for_output
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import Function, Resolved, resolve
@@ -304,6 +305,8 @@ def resolved(
 
 def comparable(context: StatementContext, node: syntax.Node, op: str, left: Expr, right: Expr) -> tuple[Expr, Expr]:
     """Both sides of a comparison as values that Python compares as SQL does."""
+    if are_versions(left.type, right.type):
+        left, right = (in_present_version(context.dictionary, one) for one in (left, right))
     known = left.type or right.type
     is_name_order = known is not None and op in ("<", "<=", ">", ">=") and known.is_oid_alias
     mode = STRICT if is_name_order else COMPARE  # An unknown name has no place in the order of OIDs.
@@ -430,6 +433,8 @@ def assigned(context: StatementContext, node: syntax.Node | None, arg: Expr, tar
         )
     if source == target:
         return arg
+    if are_versions(source, target):
+        return in_version(arg, target)
     if source.name != target.name:
         arg = convert(arg, target)
     return apply_modifiers(arg, target, explicit=False)

@@ -414,6 +414,27 @@ def test_a_waiting_call_follows_the_ddl_that_it_has_waited_for(s):
     assert s.run(one, "SELECT count(*) FROM log") == [(6,)]
 
 
+def test_a_waiting_call_follows_a_renamed_label(s):
+    s.run(s.one, "CREATE TYPE e AS ENUM ('a', 'b')", "CREATE TABLE moods (m e)", "INSERT INTO moods VALUES ('a')")
+    body = "DECLARE y e; BEGIN INSERT INTO moods VALUES (x); SELECT m INTO y FROM moods; RETURN concat(x, x = y); END"
+    s.define("FUNCTION f(x e) RETURNS text", body)
+    s.run(s.one, "BEGIN", "ALTER TYPE e RENAME VALUE 'a' TO 'z'")
+    finish = s.blocked(s.two, "SELECT f('a')")
+    s.run(s.one, "COMMIT")
+    assert finish() == [("zt",)]
+    assert s.run(s.one, "SELECT m::text FROM moods") == [("z",), ("z",)]
+
+
+def test_a_temporary_table_with_an_old_label_meets_a_permanent_one(s):
+    s.run(s.one, "CREATE TYPE e AS ENUM ('a', 'b')", "CREATE TABLE moods (m e)", "INSERT INTO moods VALUES ('a')")
+    s.run(s.one, "CREATE TEMP TABLE u AS TABLE moods")
+    s.run(s.two, "ALTER TYPE e RENAME VALUE 'a' TO 'z'")
+    assert s.run(s.one, "INSERT INTO moods TABLE u", "SELECT moods.m::text FROM moods JOIN u USING (m)") == [
+        ("z",),
+        ("z",),
+    ]
+
+
 def test_a_waiting_call_does_not_mix_two_bodies(s):
     create = "CREATE OR REPLACE PROCEDURE p() BEGIN ATOMIC INSERT INTO log VALUES ({0}); UPDATE c SET n = {0}; END"
     s.run(s.one, create.format(1), "BEGIN", "ALTER TABLE c ADD m int", create.format(2))
