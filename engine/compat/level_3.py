@@ -84,6 +84,8 @@ def _text_forms(text: str, dictionary: Dictionary) -> Iterator[str]:
     for node in (node for _, tree in trees(text) for node in walk(tree)):
         if isinstance(node, nodes.Call) and node.overload:
             yield f"an overload that would take over a stored call of {bare_name(node.name)}"
+        elif isinstance(node, nodes.Operation) and node.overload:
+            yield f"an overload that would take over a stored use of the operator {node.op}"
         elif isinstance(node, nodes.Call) and node.name.startswith(("pg_get_publication_tables", "pg_ls_")):
             if node.name not in dictionary.routines:
                 yield f"the function {node.name}"

@@ -26,7 +26,7 @@ from exdbsql.schema.errors import ConflictError, Error, IntegrityError, NoQuorum
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, SERIALIZABLE
 from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, TableLocks
 from exdbsql.schema.lexer.identifiers import long_names, split_identifiers
-from exdbsql.schema.lexer.stored_names import bare_name, split_name
+from exdbsql.schema.lexer.stored_names import bare_name, split_name, without_prefixes
 from exdbsql.schema.model.access import ObjectKey, denied
 from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.model.table import REPLICATED, Table
@@ -144,12 +144,14 @@ class SessionPlans:
             access.require(self._settings.current_user, ObjectKey("database", self.path.database), "TEMPORARY")
 
     def redact(self, error: Error) -> None:
-        """Remove from an error passwords and the row values that the current role may not read.
+        """Remove from an error passwords, stored names and the row values that the current role may not read.
 
         Call this before a rollback or the end of a routine restores another role. Each further call can only hide more.
         """
         if error.statement and "password" in error.statement.lower():
             hide_passwords(error)
+        error.statement, error.position = _with_own_names(error.statement, error.position)
+        error.internal_query, error.internal_position = _with_own_names(error.internal_query, error.internal_position)
         redact_values(error, self.catalog.dictionary, self.path.database, self._settings.current_user)
         if isinstance(error, IntegrityError) and not error.is_raised:
             error.schema = error.schema or (error.table and split_name(error.table)[1])
@@ -380,3 +382,10 @@ class SessionPlans:
         except NoQuorumError as error:
             error.hint = f"This node may not have received the definition yet: {missing}."
             raise
+
+
+def _with_own_names(text: str | None, position: int | None) -> tuple[str | None, int | None]:
+    """A text without the prefixes of stored names, and the same position in it."""
+    if text is None or (shown := without_prefixes(text)) == text:
+        return text, position
+    return shown, position and len(without_prefixes(text[:position]))

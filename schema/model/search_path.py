@@ -41,7 +41,7 @@ from exdbsql.schema.types.type_names import SHARED_TYPE_NAME, TypeScope, unreser
 
 _QUOTED_STORED: Final = re.compile("""'"(\x01(?:[^"]|"")*)"'|(?:public\\.)?"(\x01(?:[^"]|"")*)\"""")
 """A stored name inside a string, as nextval takes it, or as an identifier."""
-_STORED_OPERATOR: Final = re.compile(r'\b(OPERATOR |operator\()"((?:[^"]|"")*[-+*/<>=~!@#%^&|`?])"')
+_STORED_OPERATOR: Final = re.compile(r'\b(OPERATOR |operator\()(?:public\.)?"((?:[^"]|"")*[-+*/<>=~!@#%^&|`?])"')
 
 
 class SearchPath(NamedTuple):

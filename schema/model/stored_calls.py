@@ -87,6 +87,7 @@ def calls_in(text: str) -> tuple[Call, ...]:
                 found.append(Call(parts, name[0].start, name[-1].end, len(node.args), False, bool(node.overload)))
         for one in walk(tree) if '"' in text else ():
             if isinstance(one, nodes.Operation) and len(one.name) == 1:
-                *_, last = islice(scan(text, offset + one.start), 4)
-                found.append(Call(one.name, offset + one.start, last.end, 2 - isinstance(one, nodes.Prefix), True))
+                *_, last = islice(scan(text, offset + one.start), 6 if one.overload else 4)
+                operands = 2 - isinstance(one, nodes.Prefix)
+                found.append(Call(one.name, offset + one.start, last.end, operands, True, bool(one.overload)))
     return tuple(found)

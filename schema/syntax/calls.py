@@ -209,7 +209,7 @@ def read_sort_key(reader: Reader) -> nodes.SortKey:
     if reader.accept("using"):
         if reader.key != "operator" and not is_operator_symbol(reader.key):
             raise reader.error(expected="an operator")
-        symbol, name = operators.read_operator(reader)
+        symbol, name, _ = operators.read_operator(reader)
         schema = name[0] if len(name) > 1 else None
         descending, using = ">" in symbol, None if symbol in ("<", ">") else symbol
     else:

@@ -118,10 +118,12 @@ class Operation(Expression):
 
     Attributes:
         name: what ``OPERATOR(...)`` holds: a schema and the symbol, or the stored name of a user-defined operator.
+        overload: as in `Call`. It qualifies a stored name.
     """
 
     op: str
     name: tuple[str, ...] = field(default=(), kw_only=True)
+    overload: str | None = field(default=None, kw_only=True)
 
 
 @lazy_dataclass(eq=False, repr=False)

@@ -8,7 +8,7 @@ The pattern operators bind after ``||``, so ``a ~ b || c`` matches against the c
 from collections.abc import Iterator
 from typing import Final
 
-from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.stored_names import OVERLOAD_ID, bare_name
 from exdbsql.schema.lexer.tokens import OPERATOR_CHARACTERS, is_operator_symbol
 from exdbsql.schema.syntax import nodes, operands
 from exdbsql.schema.syntax.nodes import Expression
@@ -132,8 +132,8 @@ def _prefixed(reader: Reader) -> Expression:
         return nodes.Prefix(start, key, read_expression(reader, SIGN))
     is_operator = OPERATOR_CHARACTERS.issuperset(key) and key != "*" and _SYMBOLS.get(key, OTHER) in (MATCH, OTHER)
     if is_operator or (key == "operator" and reader.peek() == "("):
-        op, name = read_operator(reader) if key == "operator" else (reader.take().value, ())
-        return nodes.Prefix(start, op, read_prefix_operand(reader), name=name)
+        op, name, overload = read_operator(reader) if key == "operator" else (reader.take().value, (), None)
+        return nodes.Prefix(start, op, read_prefix_operand(reader), name=name, overload=overload)
     return operands.read_operand(reader)
 
 
@@ -145,21 +145,27 @@ def _chain(reader: Reader, first: Expression, level: int) -> Expression:
     return nodes.Logical(start, "and" if level == AND else "or", args)
 
 
-def read_operator(reader: Reader) -> tuple[str, tuple[str, ...]]:
+def read_operator(reader: Reader) -> tuple[str, tuple[str, ...], str | None]:
     """Read an operator in any spelling, and return the fields of `nodes.Operation`."""
     if reader.key != "operator":
-        return _read_symbol(reader), ()
+        return _read_symbol(reader), (), None
     reader.expect("operator", "(")
     name = (reader.take().value,) if reader.is_name() else ()
     if name and is_operator_symbol(bare_name(name[0])) and reader.accept(")"):
-        return bare_name(name[0]), name
+        return bare_name(name[0]), name, None
     if name:
         reader.expect(".")
+        if OVERLOAD_ID.fullmatch(name[0]) and reader.is_name():
+            stored = reader.take().value
+            if not is_operator_symbol(bare_name(stored)):
+                raise reader.error(expected="an operator")
+            reader.expect(")")
+            return bare_name(stored), (stored,), name[0]
     if reader.key != PARAMETER and not OPERATOR_CHARACTERS.issuperset(reader.key):
         raise reader.error(expected="an operator")
     op = _read_symbol(reader)
     reader.expect(")")
-    return op, name and (*name, op)
+    return op, name and (*name, op), None
 
 
 def _read_symbol(reader: Reader) -> str:
@@ -175,17 +181,17 @@ def _read_symbol(reader: Reader) -> str:
 
 
 def _binary(reader: Reader, left: Expression, level: int) -> Expression:
-    start, (op, name) = reader.start, read_operator(reader)
+    start, (op, name, overload) = reader.start, read_operator(reader)
     in_catalog = name[:1] == ("pg_catalog",)
     if reader.key in _QUANTIFIERS:
         node = _quantified(reader, start, op, left, in_catalog)
-        node.name = name
+        node.name, node.overload = name, overload
         return node
     right = read_expression(reader, level)
     if op == "<=>":
         reader.distances = None if reader.distances is None else reader.distances + 1
         return nodes.IsDistinct(start, left, right, True, is_symbol=True)
-    return nodes.Operator(start, op, left, right, in_catalog, name=name)
+    return nodes.Operator(start, op, left, right, in_catalog, name=name, overload=overload)
 
 
 def _quantified(reader: Reader, start: int, op: str, left: Expression, in_catalog: bool = False) -> nodes.Quantified:

@@ -15,6 +15,7 @@ NEWER = (
     "CREATE VIEW segments AS SELECT name FROM pg_ls_waldir()",
     "CREATE VIEW versions AS SELECT c.xmin AS version FROM pg_class c",
     "CREATE FUNCTION f(n integer, m integer DEFAULT 0) RETURNS integer RETURN -1",
+    "CREATE OPERATOR ## (rightarg = integer, function = f)",
     "CREATE VIEW namesakes AS SELECT s.t.n FROM public.t JOIN s.t ON true",
     "CREATE VIEW sorted AS SELECT n::text FROM t ORDER BY 1 USING ~<~",
     "CREATE VIEW qualified AS SELECT n FROM t ORDER BY 1 USING OPERATOR(pg_catalog.<)",
@@ -57,6 +58,8 @@ def test_they_are_refused_beside_the_release_and_work_after_the_upgrade(tmp_path
     try:
         cluster.start_all()
         run(0, "CREATE SCHEMA s", "CREATE TABLE s.t (n int)", "CREATE VIEW nested AS SELECT (TABLE s.t) FROM t")
+        run(0, "CREATE FUNCTION one(anyelement) RETURNS int LANGUAGE sql AS 'SELECT 1'")
+        run(0, "CREATE OPERATOR ## (rightarg = anyelement, function = one)", "CREATE VIEW generic AS SELECT ## 1")
         for statement in NEWER:
             with pytest.raises(exdbsql.NotSupportedError, match="level 4"):
                 run(0, statement)

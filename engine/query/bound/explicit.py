@@ -18,7 +18,7 @@ from exdbsql.schema.model.refs import Changes
 from exdbsql.schema.model.routine_types import PSEUDO_TYPES
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.syntax.spans import Span, operand_spans, operand_start
+from exdbsql.schema.syntax.spans import Span, operand_spans, operand_start, operator_site
 from exdbsql.schema.syntax.tree import find_all, walk
 from exdbsql.schema.versioning.overrides import overridable
 
@@ -170,7 +170,7 @@ def _pin_call(bound: BoundDefinition, node: syntax.Node, changes: Changes, after
     routine, types = bound.log.calls[node.start]
     if changes.routine(routine).name not in changes.overloaded:
         return
-    if isinstance(node, syntax.Call) and not casts_select(node, changes.routine(routine), after):
+    if not casts_select(node, changes.routine(routine), after):
         edits[_name_span(bound, node)] = overload_name(routine)
     if isinstance(node, syntax.Quantified):
         types = types[:1] if isinstance(node.right, syntax.Query) else [types[0], f"{types[1]}[]"]
@@ -184,12 +184,16 @@ def _pin_call(bound: BoundDefinition, node: syntax.Node, changes: Changes, after
 
 
 def _name_span(bound: BoundDefinition, call: syntax.Node) -> Span:
+    if isinstance(call, syntax.Operation):
+        return operator_site(bound.text, call)[0]
     return call.start, next(one.start for one in scan(bound.text, call.start) if one.is_symbol("("))
 
 
 @overridable
-def casts_select(call: syntax.Call, routine: Routine, dictionary: Dictionary) -> bool:
+def casts_select(call: syntax.Call | syntax.Operation, routine: Routine, dictionary: Dictionary) -> bool:
     """Whether arguments of a routine's declared types rule out its other overloads. A pseudo-type has no cast."""
+    if isinstance(call, syntax.Operation):
+        return not any(one.type in PSEUDO_TYPES for one in routine.inputs)
     names = [arg.name if isinstance(arg, syntax.NamedArgument) else None for arg in call.args]
 
     def taken(one: Routine) -> list[str] | None:

@@ -40,7 +40,8 @@ def dotted(*parts: str) -> str:
 
 def overload_name(routine: Routine) -> str:
     """The name in a call that means this routine, whatever other overloads exist."""
-    return dotted(overload_id(routine.signature), routine.name)
+    name = dotted(overload_id(routine.signature), routine.name)
+    return f"operator({name})" if routine.operation else name
 
 
 def keep_labels(bound: BoundDefinition, edits: Edits, gone: Iterable[tuple[int, str]]) -> None:

@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from exdbsql import Dictionary, NotSupportedError, ProgrammingError, connect
+from exdbsql import Dictionary, ProgrammingError, connect
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.lexer.stored_names import overload_id
@@ -40,16 +40,6 @@ def test_a_call_names_its_overload_if_no_cast_avoids_the_new_one(old, new):
         after(made, f"DROP FUNCTION f({old})")
 
 
-def test_an_operator_that_no_cast_avoids_is_refused():
-    with closing(connect()) as con:
-        for kind in ("anyelement", "int"):
-            con.execute(f"CREATE FUNCTION f({kind}) RETURNS int LANGUAGE sql AS 'SELECT 1'")
-        con.execute("CREATE OPERATOR ## (rightarg = anyelement, function = f)")
-        con.execute("CREATE VIEW v AS SELECT ## 1")
-        with pytest.raises(NotSupportedError, match="while view v depends"):
-            con.execute("CREATE OPERATOR ## (rightarg = int, function = f)")
-
-
 @pytest.mark.parametrize("order", [1, -1])
 @pytest.mark.parametrize(
     ("query", "change"),
@@ -62,3 +52,29 @@ def test_changes_that_are_harmless_only_alone_conflict(query, change, order):
     made = apply_delta(base, first).dictionary
     with pytest.raises(ConflictError):
         apply_delta(made, second)
+
+
+def test_the_texts_in_errors_have_no_stored_names():
+    with closing(connect()) as con:
+        con.autocommit = True
+        con.execute("CREATE SCHEMA s")
+        con.execute("CREATE TABLE s.t (a int PRIMARY KEY)")
+        con.execute("CREATE PROCEDURE p() BEGIN ATOMIC INSERT INTO s.t VALUES (1) ON CONFLICT (a) DO NOTHING; END")
+        con.execute("ALTER TABLE s.t DROP CONSTRAINT t_pkey")
+        with pytest.raises(ProgrammingError) as raised:
+            con.execute("CALL p()")
+        assert 'INTO "t" VALUES' in raised.value.internal_query
+        with pytest.raises(ProgrammingError) as raised:
+            con.execute("CREATE VIEW v AS SELECT FROM s.t WHERE b")
+        assert raised.value.statement[: raised.value.position] == 'SELECT FROM "t" WHERE '
+
+
+def test_the_bound_of_an_index_gets_a_time_zone_with_its_column():
+    """PostgreSQL refuses this change."""
+    with closing(connect()) as con:
+        con.execute("SET TIME ZONE 'Asia/Tokyo'")
+        con.execute("CREATE TABLE t (n int, at timestamp)")
+        con.execute("CREATE UNIQUE INDEX ON t (n) WHERE at >= '2024-01-02'")
+        con.execute("ALTER TABLE t ALTER at TYPE timestamptz")
+        insert = "INSERT INTO t VALUES (1, '2024-01-01 23:59'), (1, '2024-01-02') ON CONFLICT DO NOTHING"
+        assert [con.execute(insert).rowcount for _ in range(2)] == [2, 1]

@@ -16,7 +16,7 @@ from exdbsql.engine.query.semantics.overloads import Candidate
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.extensions.manifests import Manifest, listing
-from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.stored_names import bare_name, overload_id
 from exdbsql.schema.model.access import Requirement, schema_key
 from exdbsql.schema.model.routine_lookup import support_functions
 from exdbsql.schema.model.routines import Routine
@@ -47,7 +47,9 @@ def find(binder: ExpressionBinder, node: syntax.Operation, *args: Expr) -> Candi
     """The user-defined operator for some operands. The result is None if the rules of built-in operators apply."""
     if not may_apply(binder, node):
         return None
-    found = _best(binder, _names(binder, node), node.name or (node.op,), args, is_qualified=bool(node.name))
+    found = _best(
+        binder, _names(binder, node), node.name or (node.op,), args, node.overload, is_qualified=bool(node.name)
+    )
     if all(one.routine is None for one in found):
         return None
     if len(found) > 1:
@@ -60,10 +62,19 @@ def find(binder: ExpressionBinder, node: syntax.Operation, *args: Expr) -> Candi
 
 
 def _best(
-    binder: ExpressionBinder, names: Names, parts: Sequence[str], args: Sequence[Expr], *, is_qualified: bool = False
+    binder: ExpressionBinder,
+    names: Names,
+    parts: Sequence[str],
+    args: Sequence[Expr],
+    overload: str | None = None,
+    *,
+    is_qualified: bool = False,
 ) -> list[Candidate]:
     given = [domain_of(binder, arg) or arg.type for arg in args]
-    candidates = [_candidate(names, one, rank) for rank, one in names.operators(parts)]
+    listed = names.operators(parts)
+    candidates = [
+        _candidate(names, one, rank) for rank, one in listed if overload in (None, overload_id(one.signature))
+    ]
     if not is_qualified or len(parts) > 1:
         candidates += _built_in_candidates(names, parts, [arg.type for arg in args])
     candidates = [one for one in candidates if len(one.types) == len(args)]

@@ -145,7 +145,7 @@ def _of_elements(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, 
 
 
 def _applied(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, right: Expr) -> Expr:
-    single = syntax.Operator(node.start, node.op, node.left, node.left, name=node.name)
+    single = syntax.Operator(node.start, node.op, node.left, node.left, name=node.name, overload=node.overload)
     test = user_operators.applied(binder, node, left, right) or operator_calls.applied(binder, single, left, right)
     if test.type != BOOLEAN:
         raise binder.context.error(node, "op ANY/ALL requires operator to yield boolean", sqlstate.WRONG_OBJECT_TYPE)
