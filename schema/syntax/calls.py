@@ -6,7 +6,7 @@ from typing import Final
 from exdbsql.schema.lexer.identifiers import FUNCTION_NAME_WORDS, RESERVED_WORDS
 from exdbsql.schema.lexer.stored_names import OVERLOAD_ID, PUBLIC_SCHEMA
 from exdbsql.schema.lexer.tokens import is_operator_symbol
-from exdbsql.schema.syntax import nodes, operands, operators, queries, sql_json
+from exdbsql.schema.syntax import literals, nodes, operands, operators, queries, sql_json
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.reader import STRING, Reader
 
@@ -116,7 +116,7 @@ def _exists(reader: Reader, start: int, word: str) -> Expression:
 
 
 def _extract(reader: Reader, start: int, word: str) -> Expression:
-    field = operands.read_string(reader) if reader.key == STRING else nodes.String(reader.start, reader.name())
+    field = literals.read_string(reader) if reader.key == STRING else nodes.String(reader.start, reader.name())
     if not reader.accept(","):
         reader.expect("from")
     return _form(reader, start, word, [field, operators.read_expression(reader)])

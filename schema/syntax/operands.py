@@ -1,16 +1,12 @@
 """Reads the operands of an expression: constants, names, constructors and subqueries, with casts and subscripts."""
 
-import re
 from typing import Final
 
-from exdbsql.schema.lexer.escapes import decode_escapes, decode_unicode_escapes
 from exdbsql.schema.lexer.identifiers import FUNCTION_NAME_WORDS, NOT_A_NAME
-from exdbsql.schema.lexer.tokens import string_parts
-from exdbsql.schema.syntax import calls, nodes, operators, queries, type_names
+from exdbsql.schema.syntax import calls, literals, nodes, operators, queries, type_names
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.reader import NUMBER, PARAMETER, STRING, Reader, syntax_error
 
-_NUMBER_AND_MORE: Final = re.compile(r"(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]+)?(\w*)")
 VALUE_KEYWORDS: Final = frozenset(
     ["current_date", "current_time", "current_timestamp", "localtime", "localtimestamp", "current_catalog"]
     + ["current_schema", "current_user", "current_role", "session_user", "user"]
@@ -43,9 +39,9 @@ def read_operand(reader: Reader) -> Expression:
 def _primary(reader: Reader) -> Expression:
     key, start = reader.key, reader.start
     if key == NUMBER:
-        return read_number(reader)
+        return literals.read_number(reader)
     if key == STRING:
-        return read_string(reader)
+        return literals.read_string(reader)
     if key == PARAMETER:
         return nodes.Parameter(start, reader.placeholder())
     if key == "(":
@@ -82,7 +78,7 @@ def _named(reader: Reader) -> Expression:
     name = type_names.read_type_name(reader)
     if reader.key != STRING:
         raise reader.error()
-    return nodes.Cast(start, read_string(reader), name, is_literal=True)
+    return nodes.Cast(start, literals.read_string(reader), name, is_literal=True)
 
 
 def _keyword(reader: Reader) -> Expression:
@@ -107,7 +103,7 @@ def _keyword(reader: Reader) -> Expression:
     reader.take()
     if reader.accept("(", ")") or key not in _WITH_PRECISION or not reader.accept("("):
         return nodes.ValueKeyword(start, key)
-    precision = read_number(reader)
+    precision = literals.read_number(reader)
     reader.expect(")")
     return nodes.ValueKeyword(start, key, precision)
 
@@ -119,36 +115,6 @@ def read_cast(reader: Reader, start: int, separator: str) -> nodes.Cast:
     cast = nodes.Cast(start, operand, type_names.read_type_name(reader))
     reader.expect(")")
     return cast
-
-
-def read_number(reader: Reader) -> nodes.Number:
-    """Read an unsigned number. A letter directly after it is an error, and not a label."""
-    if reader.key != NUMBER:
-        raise reader.error(expected="a number")
-    token = reader.take()
-    if not token.value.isdigit() or reader.is_label():
-        found = _NUMBER_AND_MORE.match(reader.text, token.start)
-        if found is not None and found[1]:
-            message = f'trailing junk after numeric literal at or near "{found[0]}"'
-            raise syntax_error(reader.text, token.start, message)
-    return nodes.Number(token.start, token.value)
-
-
-def read_string(reader: Reader) -> Expression:
-    """Read a string constant. The lexer never fails on an escape, so escapes are checked here."""
-    token, text = reader.take(), reader.text
-    start, prefix = token.start, text[token.start].lower()
-    if prefix in "'$":
-        return nodes.String(start, token.value)
-    if prefix in "bx":
-        return nodes.BitString(start, prefix + token.value)
-    if prefix == "n":
-        bpchar = nodes.TypeName(start, "bpchar", ("bpchar",), (), False)
-        return nodes.Cast(start, nodes.String(start + 1, token.value), bpchar, is_literal=True)
-    parts, escape = string_parts(text, token)
-    if prefix == "e":
-        return nodes.String(start, "".join(decode_escapes(part, start, text) for part in parts))
-    return nodes.String(start, decode_unicode_escapes("".join(parts).replace("''", "'"), escape, start, text))
 
 
 def read_query_or_expression(reader: Reader) -> Expression | nodes.Query:

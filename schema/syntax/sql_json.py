@@ -6,7 +6,7 @@ Their names are not reserved. A call that has only plain arguments stays an ordi
 from typing import Final
 
 from exdbsql.schema.lexer.tokens import Token, TokenKind
-from exdbsql.schema.syntax import calls, nodes, operands, operators, queries, type_names
+from exdbsql.schema.syntax import calls, literals, nodes, operators, queries, type_names
 from exdbsql.schema.syntax.reader import STRING, Reader, syntax_error
 from exdbsql.schema.threads.recursion import recursive
 
@@ -187,6 +187,6 @@ def _column(reader: Reader) -> nodes.JsonColumn:
 
 
 def _path(reader: Reader) -> nodes.String:
-    if reader.key != STRING or not isinstance(path := operands.read_string(reader), nodes.String):
+    if reader.key != STRING or not isinstance(path := literals.read_string(reader), nodes.String):
         raise reader.error(expected="a string")
     return path

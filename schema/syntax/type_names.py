@@ -3,7 +3,7 @@
 from typing import Final
 
 from exdbsql.schema.lexer.identifiers import FUNCTION_NAME_WORDS
-from exdbsql.schema.syntax import nodes, operands
+from exdbsql.schema.syntax import literals, nodes
 from exdbsql.schema.syntax.reader import NUMBER, STRING, Reader
 
 _CHARACTER: Final = ("character", "char", "nchar")
@@ -22,7 +22,7 @@ def read_type_name(reader: Reader) -> nodes.TypeName:
         is_array = True
         reader.take()
         if reader.key == NUMBER:
-            modifiers.append(operands.read_number(reader))
+            modifiers.append(literals.read_number(reader))
         reader.take()
     return nodes.TypeName(start, reader.text[start : reader.end], parts, modifiers, is_array)
 
@@ -42,7 +42,7 @@ def read_typed_literal(reader: Reader) -> nodes.Cast | None:
         text, parts = "bpchar", ("bpchar",)
     elif not modifiers and reader.keys[reader.at - 1] == "bit":  # The same holds for bit(1).
         text = '"bit"'
-    value = operands.read_string(reader)
+    value = literals.read_string(reader)
     if word == "interval" and reader.key in _FIELDS:
         fields_start = reader.start
         _interval_fields(reader, modifiers)
@@ -78,7 +78,7 @@ def _modifier(reader: Reader) -> nodes.Expression | None:
         reader.take()
         return None
     reader.accept_one_of("-", "+")
-    return operands.read_string(reader) if reader.key == STRING else operands.read_number(reader)
+    return literals.read_string(reader) if reader.key == STRING else literals.read_number(reader)
 
 
 def _interval_fields(reader: Reader, modifiers: list[nodes.Expression]) -> None:
@@ -86,4 +86,4 @@ def _interval_fields(reader: Reader, modifiers: list[nodes.Expression]) -> None:
     if reader.accept("to"):
         last = reader.expect_one_of(*_FIELDS)
     if last == "second" and reader.key == "(":
-        modifiers += reader.in_parentheses(operands.read_number)
+        modifiers += reader.in_parentheses(literals.read_number)
