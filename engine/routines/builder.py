@@ -28,8 +28,6 @@ from exdbsql.engine.routines.inputs import (
     Sites,
     VisibleVariables,
     bind_simple,
-    field_position,
-    inputs_of,
     may_be_inlined,
 )
 from exdbsql.engine.routines.narrowing import narrowed
@@ -188,7 +186,7 @@ class Builder:
             return Code(self.call(parts.whole, name), nullable)
         if variable.type.attributes is None:
             return held
-        at = field_position(*reference)
+        at = reference.position
         source = self.call(Record, name, self.constant(shape_of(variable.type))) if at is None else f"{name}[{at}]"
         return Code(f"(None if {name} is None else {source})" if nullable else source, nullable or at is not None)
 
@@ -197,7 +195,7 @@ class Builder:
         variable = target.variable
         if target.field is None:
             return variable.declared
-        at = field_position(*target)
+        at = target.position
         return None if at is None or variable.declared is not variable.type else declared_fields(variable.type)[at]
 
     def store(self, target: Reference, value: Code) -> None:
@@ -212,7 +210,7 @@ class Builder:
             self.add(
                 f"{fields} = [None] * {count} if {name} is None else [*{name}]" if nullable else f"{fields} = [*{name}]"
             )
-            self.add(f"{fields}[{field_position(*target)}] = {value.source}")
+            self.add(f"{fields}[{target.position}] = {value.source}")
             self.hold(variable, Code(f"tuple({fields})", False))
 
     def fields(self, record: Code) -> Code:
@@ -240,7 +238,7 @@ class Builder:
         simple = self._bound(sql, variable.declared) if _is_plain_array(variable.declared) else None
         match simple and simple.expr:
             case Call(name="||" | "array_append", args=(Param(slot=slot), value)) if simple is not None:
-                is_same = inputs_of(sql)[simple.uses[slot].key.position] == Reference(variable)
+                is_same = sql.inputs[simple.uses[slot].key.position] == Reference(variable)
                 if (
                     is_same
                     and not value.known_type.is_array
@@ -259,7 +257,7 @@ class Builder:
 
     def inputs(self, sql: Sql) -> str:
         """The source of the tuple that embedded SQL gets."""
-        return tuple_of([self.read(one).source for one in inputs_of(sql)])
+        return tuple_of([self.read(one).source for one in sql.inputs])
 
     def value(self, sql: Sql, declared: SqlType | None) -> Code:
         """The value of an expression, converted to a type. The type None gives it as `Typed`."""
@@ -298,7 +296,7 @@ class Builder:
         return self._inlined(sql, simple, simple.expr, declared, mode)
 
     def _inlined(self, sql: Sql, simple: Simple, whole: Expr, declared: SqlType | None, mode: str = "value") -> Code:
-        inputs = inputs_of(sql)
+        inputs = sql.inputs
         references = [inputs[variable.key.position] for variable in simple.uses]
         sources: list[Code] = []
 

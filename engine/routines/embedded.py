@@ -21,7 +21,6 @@ from exdbsql.engine.routines.inputs import (
     Sites,
     VisibleVariables,
     bind_simple,
-    inputs_of,
     may_be_inlined,
 )
 from exdbsql.engine.routines.narrowing import narrowed
@@ -53,7 +52,7 @@ class Embedded:
 
     def __init__(self, sites: Sites, sql: Sql, finish: Finish | None, row_limit: int | None = None) -> None:
         self._sites, self._sql, self._finish, self._row_limit = sites, sql, finish, row_limit
-        self._records = [at for at, one in enumerate(inputs_of(sql)) if one.variable.is_dynamic]
+        self._records = sql.records
         self._by_shapes: dict[tuple[Shape | None, ...], RowFunction] = {}
         self.run: RowFunction = self._select
 

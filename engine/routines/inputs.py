@@ -61,18 +61,6 @@ class Key(NamedTuple):
     name: str
 
 
-def field_position(variable: nodes.Variable, name: str | None) -> int | None:
-    """The position of a field that a variable has by its declaration."""
-    names = [attribute for attribute, _ in variable.type.attributes or ()]
-    return names.index(name) if name in names else None
-
-
-def inputs_of(sql: nodes.Sql) -> list[Reference]:
-    """What the routine passes to embedded SQL. Declared fields are passed singly."""
-    inputs = (one if field_position(*one) is not None else Reference(one.variable) for one in sql.mentions)
-    return list(dict.fromkeys(inputs))
-
-
 def unassigned(name: str) -> OperationalError:
     """The error for a field of a ``record`` that has no value."""
     return OperationalError(
@@ -87,9 +75,9 @@ class VisibleVariables(Variables):
 
     def __init__(self, sql: nodes.Sql, on_conflict: str, shapes: Sequence[Shape | None] = ()) -> None:
         self.on_conflict = on_conflict
-        self._scope, inputs = sql.scope, inputs_of(sql)
-        self._positions = {one: at for at, one in enumerate(inputs)}
-        self.shapes = dict(zip((one.variable for one in inputs if one.variable.is_dynamic), shapes, strict=True))
+        self._scope = sql.scope
+        self._positions = {one: at for at, one in enumerate(sql.inputs)}
+        self.shapes = dict(zip(sql.records.values(), shapes, strict=True))
 
     def named(self, parts: Sequence[str]) -> tuple[Variable, int] | None:
         found = self._scope.find(parts)
@@ -97,7 +85,7 @@ class VisibleVariables(Variables):
             return None
         variable, count = found
         name = parts[count] if count < len(parts) else None
-        if (at := field_position(variable, name)) is not None:
+        if (at := Reference(variable, name).position) is not None:
             key = Key(self._positions[Reference(variable, name)], None, f"{variable.name}.{name}")
             return Variable(key, (variable.type.attributes or ())[at][1], variable.field_collation(at)), count + 1
         position, kind = self._positions.get(Reference(variable)), variable.type

@@ -8,7 +8,6 @@ from exdbsql.engine.query.ir.expressions import Const, Param
 from exdbsql.engine.routines import results
 from exdbsql.engine.routines.builder import Code, tuple_of
 from exdbsql.engine.routines.commands import Commands
-from exdbsql.engine.routines.inputs import inputs_of
 from exdbsql.schema import sqlstate
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Reference
@@ -91,7 +90,7 @@ class Returns:
 
     def _row_variable(self, sql: nodes.Sql) -> nodes.Variable | None:
         """The variable that an expression consists of, if it has the type of the result."""
-        expr, inputs = self._builder.known(sql), inputs_of(sql)
+        expr, inputs = self._builder.known(sql), sql.inputs
         is_whole = isinstance(expr, Param) and len(inputs) == 1 and inputs[0].field is None
         return inputs[0].variable if is_whole and inputs[0].variable.type == self._result.type else None
 

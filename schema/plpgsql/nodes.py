@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Literal, NamedTuple
 
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -90,8 +91,14 @@ class Reference(NamedTuple):
     variable: Variable
     field: str | None = None
 
+    @property
+    def position(self) -> int | None:
+        """The position of the field, if the variable has it by its declaration."""
+        names = [name for name, _ in self.variable.type.attributes or ()]
+        return names.index(self.field) if self.field in names else None
 
-@lazy_dataclass(frozen=True, eq=False)
+
+@dataclass(frozen=True, eq=False)
 class Sql:
     """An embedded expression or statement.
 
@@ -104,6 +111,16 @@ class Sql:
     scope: Scope
     mentions: Sequence[Reference]
     shown: str
+
+    @cached_property
+    def inputs(self) -> list[Reference]:
+        """What the routine passes to it. Declared fields are passed singly."""
+        return list(dict.fromkeys(Reference(one.variable) if one.position is None else one for one in self.mentions))
+
+    @cached_property
+    def records(self) -> dict[int, Variable]:
+        """The variables of the type ``record``, by their positions among the `inputs`."""
+        return {at: one.variable for at, one in enumerate(self.inputs) if one.variable.is_dynamic}
 
 
 @lazy_dataclass(frozen=True)

@@ -44,6 +44,7 @@ class NameStates:
     def __init__(self, definitions: Catalog, names: Names) -> None:
         self.definitions, self.names, self.visible = definitions, names, _visible(names)
         self._states: dict[str, tuple[object, ...]] = {}
+        self._oid_of = definitions.dictionary.oid_of
         self._references: dict[str, set[str]] = {}
 
     def of(self, name: str) -> tuple[object, ...]:
@@ -54,8 +55,8 @@ class NameStates:
             state = self._states[name] = (
                 _state(self.definitions, self.names, name),
                 routines,
-                [(dictionary.oid_of.routine(one), access.acl(one.key).owner) for one in routines or ()],
-                dictionary.oid_of.owner_seed(name),
+                [(self._oid_of.routine(one), access.acl(one.key).owner) for one in routines or ()],
+                self._oid_of.owner_seed(name),
                 user == SUPERUSER or access.allows(user, schema_key(name), "USAGE"),
             )
         return state
