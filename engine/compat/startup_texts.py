@@ -7,8 +7,10 @@ from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.explicit import explicit_text
 from exdbsql.engine.query.bound.printer import Printer, dotted
 from exdbsql.engine.query.semantics.scope import Source
+from exdbsql.schema.bound.edges import Edge
 from exdbsql.schema.bound.refs import database_of
 from exdbsql.schema.changes.dependents import bound_texts, printed_for
+from exdbsql.schema.changes.uses import counts
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import tokenize
@@ -24,6 +26,14 @@ from exdbsql.schema.syntax import nodes as syntax
 @STARTUP.replaces(bound_texts)
 def _bound_texts(current: AnyFunction, texts: object, before: Dictionary, changes: Changes) -> object:
     return {place: one for place, one in current(texts, before, changes).items() if _was_followed(one, changes)}
+
+
+@STARTUP.replaces(counts)
+def _counts(_: AnyFunction, dictionary: Dictionary, edge: Edge) -> bool:
+    """A text depended on no schema, and only on the columns that it followed."""
+    if edge.text and edge.used.kind == "column":
+        return _was_followed(BoundDefinition(edge.text, dictionary), Changes(reshaped={edge.used.name}))
+    return not (edge.text and edge.used.kind == "schema")
 
 
 @STARTUP.replaces(printed_for)

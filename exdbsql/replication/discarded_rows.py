@@ -23,11 +23,11 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows, Fate
 from exdbsql.replication.local_changes import LocalChange, StreamedChanges, script_of
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.bound.dump_script import large_object_script
 from exdbsql.schema.errors import ClusterError, Error, NotSupportedError, OperationalError
 from exdbsql.schema.files.disk_sync import make_folder, sync_file, sync_folder
 from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.dump_script import large_object_script
 from exdbsql.schema.model.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS
 from exdbsql.schema.model.table import TableKind
 

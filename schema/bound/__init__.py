@@ -1,1 +1,1 @@
-"""What definitions refer to, and what DDL does to those objects."""
+"""What definitions depend on, what DDL does to those objects, and the dump that follows their order."""

@@ -3,6 +3,7 @@
 from exdbsql.schema.lexer.stored_names import in_schema
 from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.access_actions import DropOwned
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.oids import relations_of
 from exdbsql.schema.model.parts import changed_entries, parts_of
@@ -44,6 +45,8 @@ def changes_of(before: Dictionary, made: Dictionary, statement: ddl.DdlStatement
 def _note_statement(changes: Changes, before: Dictionary, statement: ddl.DdlStatement) -> None:
     """Record what a comparison cannot tell: renames, and columns that are replaced under their own names."""
     match statement:
+        case ddl.DropDatabase() | ddl.AccessChange(action=DropOwned(cascade=True)):
+            changes.cascades = True
         case ddl.AlterTable(name):
             for action in statement.actions:
                 _note_action(changes, before.tables[name], action)

@@ -1,20 +1,52 @@
 """Finds the objects that a definition names."""
 
-from exdbsql.schema.lexer.stored_names import is_temporary_name, split_name
+from typing import Final
+
+from exdbsql.schema.lexer.identifiers import split_identifiers
+from exdbsql.schema.lexer.stored_names import is_temporary_name, split_name, stored_schema
 from exdbsql.schema.model.collate_clauses import collate_clauses
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.policies import Policy
-from exdbsql.schema.model.references import Reference, cast_strings, code_references
-from exdbsql.schema.model.refs import Ref
+from exdbsql.schema.model.references import Reference, cast_strings, code_references, string_elements
+from exdbsql.schema.model.refs import Ref, routine_ref
 from exdbsql.schema.model.search_path import STORED_PATH, Names
+from exdbsql.schema.model.stored_calls import trees
 from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.syntax.nodes import Cast
+from exdbsql.schema.syntax.tree import find_all
+
+_HOLDERS: Final = {
+    **dict.fromkeys(("default", "generated"), "default"),
+    **dict.fromkeys(("check", "domain check"), "constraint"),
+    **dict.fromkeys(("key", "index"), "relation"),
+    "query": "rule",
+    "domain default": "type",
+    "condition": "trigger",
+    "policy": "policy",
+    "filter": "published_tables",
+}
 
 
 def type_ref(dictionary: Dictionary, name: str) -> Ref:
     """The reference to a user-defined type or a row type."""
     return Ref("type" if name in dictionary.types else "relation", name)
+
+
+def whole_of(dictionary: Dictionary, ref: Ref) -> Ref:
+    """The relation or type that has a column, a row type or an array type. Any other object is whole."""
+    return type_ref(dictionary, ref.name) if ref.kind in ("column", "type") else ref
+
+
+def holder_of(text: StoredText) -> Ref:
+    """The object that has a text."""
+    _, place, owner, member = text
+    if place in ("argument", "body"):
+        return routine_ref(owner)
+    if place in ("condition", "policy"):
+        return Ref(_HOLDERS[place], owner.relation, owner.name)
+    return Ref(_HOLDERS[place], owner.name, owner.publication if place == "filter" else member)
 
 
 def database_of(text: StoredText) -> str:
@@ -34,3 +66,11 @@ def spelled_objects(text: StoredText, dictionary: Dictionary) -> dict[Reference,
     for parts, start, end in collate_clauses(text.text):
         found[Reference("collation", parts, start, end)] = Ref("collation", parts[-1])
     return found
+
+
+def named_schemas(text: StoredText) -> set[Ref]:
+    """The schemas in the regnamespace constants of a text."""
+    roots = trees(text.text) if "regnamespace" in text.text.lower() else ()
+    casts = (one for _, root in roots for one in find_all(root, Cast) if one.type.parts[-1] == "regnamespace")
+    names = (".".join(split_identifiers(one.value)) for cast in casts for one in string_elements(cast.operand))
+    return {Ref("schema", stored_schema(database_of(text), name)) for name in names}

@@ -12,13 +12,8 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes import alter_constraints, alter_identity, alter_renames
 from exdbsql.schema.changes.action_order import in_steps, in_valid_order
-from exdbsql.schema.changes.alter_rules import (
-    column_of,
-    indexes_using,
-    release_indexes,
-    require_missing_column,
-    require_unreferenced,
-)
+from exdbsql.schema.changes.alter_rules import column_of, require_missing_column, with_table
+from exdbsql.schema.changes.drops import without_member
 from exdbsql.schema.changes.exclusion_changes import add_exclusion
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
 from exdbsql.schema.changes.policy_changes import set_row_security
@@ -29,8 +24,6 @@ from exdbsql.schema.changes.type_rules import require_types
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.counters import check_new_type, fixed_counters
 from exdbsql.schema.model.ddl_actions import (
     AddColumn,
@@ -67,11 +60,10 @@ from exdbsql.schema.model.expressions import (
 )
 from exdbsql.schema.model.object_errors import in_use, wrong_kind
 from exdbsql.schema.model.parts import value_of, with_entries
-from exdbsql.schema.model.relation_names import TakenNames
+from exdbsql.schema.model.refs import Ref
 from exdbsql.schema.model.stored_texts import StoredText, with_texts
 from exdbsql.schema.model.table import Check, Column, IndexDef, Table, UniqueKey
 from exdbsql.schema.model.table_rules import (
-    complete_table,
     require_new_constraint,
     require_single_primary_key,
     with_constraints,
@@ -101,18 +93,6 @@ def _with_actions(dictionary: Dictionary, stmt: AlterTable) -> Dictionary:
     for step in in_steps(stmt.actions):
         made = _ACTIONS[type(step[0])](made, made.table(stmt.name), *step)
     return made if made is dictionary else replace(made, version=dictionary.version + 1)
-
-
-def with_table(dictionary: Dictionary, table: Table, **parts: Any) -> Dictionary:
-    """The dictionary with the table of that name replaced, its rules checked, unnamed constraints named."""
-    old = dictionary.tables[table.name]
-    if old.counters and old.primary_key and not table.primary_key:
-        raise fixed_counters("drop the primary key of a table with counters")
-    own = {table.name, *(key.name for key in old.unique_keys)}
-    sequences = parts.get("sequences", dictionary.sequences)
-    taken = TakenNames(dictionary.relation_names(), sequences, freed=own)
-    table = complete_foreign_keys(complete_table(table, taken), dictionary)
-    return dictionary.changed(tables=dictionary.tables.set(table.name, table), **parts)
 
 
 def _add_column(dictionary: Dictionary, table: Table, action: AddColumn) -> Dictionary:
@@ -181,45 +161,10 @@ def _drop_column(dictionary: Dictionary, table: Table, action: DropColumn) -> Di
     if action.if_exists and not table.has_column(name):
         return dictionary
     column_of(table, name)
-    if name in table.counters:
-        raise fixed_counters(f'drop counter column "{name}"')
     if table.on_conflict.column == name and not action.cascade:
         line = f"parameter on_conflict of table {table.name} depends on column {name}"
         raise in_use(f"column {name} of table {table.name}", [line])
-    for column in table.columns:
-        if column.generated is not None and name in referenced_columns(column.generated) and column.name != name:
-            if not action.cascade:
-                line = f"generated column {column.name} depends on it"
-                raise in_use(f"column {name} of table {table.name}", [line], "Use DROP COLUMN ... CASCADE.")
-            dictionary = _drop_column(dictionary, table, DropColumn(column.name, cascade=True))
-            table = dictionary.table(table.name)
-    lost = [key for key in table.unique_keys if name in key.columns]
-    dictionary = require_unreferenced(dictionary, table, lost, cascade=action.cascade)
-    gone = indexes_using(dictionary, table.name, name)
-    for index in (dictionary.indexes[one] for one in sorted(gone) if not action.cascade):
-        if index.exclusion is not None and name not in (*index.column_names, *index.include):
-            line = f"constraint {index.name} on table {table.name} depends on column {name} of table {table.name}"
-            raise in_use(f"column {name} of table {table.name}", [line])
-    dictionary = release_indexes(dictionary, gone, cascade=action.cascade)
-    table = dictionary.table(table.name)
-    made = replace(
-        table,
-        columns=tuple(column for column in table.columns if column.name != name),
-        primary_key=None if table.primary_key in lost else table.primary_key,
-        uniques=tuple(key for key in table.uniques if key not in lost),
-        checks=tuple(check for check in table.checks if name not in referenced_columns(check.expression)),
-        foreign_keys=tuple(key for key in table.foreign_keys if name not in key.columns),
-        on_conflict=NO_POLICY if table.on_conflict.column == name else table.on_conflict,
-    )
-    owned = [one.name for one in dictionary.sequences_of(table.name) if one.owned_by == (table.name, name)]
-    access = dictionary.access.with_column_moved(ObjectKey("table", table.name), name, None)
-    return with_table(
-        dictionary,
-        made,
-        indexes=dictionary.indexes.without(gone),
-        access=access,
-        sequences=dictionary.sequences.without(owned),
-    )
+    return without_member(dictionary, Ref("column", table.name, name), cascade=action.cascade)
 
 
 def _require_constraint(dictionary: Dictionary, table: Table, name: str) -> None:
@@ -256,22 +201,12 @@ def _set_storage(dictionary: Dictionary, table: Table, action: StorageSetting) -
 
 
 def _drop_constraint(dictionary: Dictionary, table: Table, action: DropConstraint) -> Dictionary:
-    if action.name not in table.constraint_names:
-        if action.name in dictionary.exclusions_of(table.name):
-            return dictionary.changed(indexes=dictionary.indexes.without((action.name,)))
+    if action.name not in dictionary.constraint_names(table):
         require_no_constraint_trigger(dictionary, table, bare_name(action.name))
-    if action.if_exists and action.name not in table.constraint_names:
-        return dictionary
+        if action.if_exists:
+            return dictionary
     _require_constraint(dictionary, table, action.name)
-    lost = [key for key in table.unique_keys if key.name == action.name]
-    dictionary = require_unreferenced(dictionary, table, lost, cascade=action.cascade)
-    table = dictionary.table(table.name)
-    return with_table(dictionary, with_constraints(table, lambda one: None if one.name == action.name else one))
-
-
-def drop_column(dictionary: Dictionary, table: str, name: str) -> Dictionary:
-    """The dictionary without a column and what depends on it."""
-    return _drop_column(dictionary, dictionary.table(table), DropColumn(name, cascade=True))
+    return without_member(dictionary, Ref("constraint", table.name, action.name), cascade=action.cascade)
 
 
 def _with_column(table: Table, column: Column) -> Table:

@@ -3,11 +3,12 @@
 from collections.abc import Callable
 from typing import Any, Final
 
+from exdbsql.schema.bound.changes import changes_of
 from exdbsql.schema.changes import routine_changes, trigger_changes
 from exdbsql.schema.changes.alter_changes import alter_table
 from exdbsql.schema.changes.collation_changes import with_key_rules
 from exdbsql.schema.changes.composite_changes import with_current_types
-from exdbsql.schema.changes.dependents import with_dependents
+from exdbsql.schema.changes.dependents import with_dependents, without_lost
 from exdbsql.schema.changes.enum_changes import alter_domain, alter_type
 from exdbsql.schema.changes.extension_changes import EXTENSION_CHANGES
 from exdbsql.schema.changes.extension_uses import require_extensions
@@ -37,7 +38,6 @@ from exdbsql.schema.changes.partition_statements import partition_steps, with_fo
 from exdbsql.schema.changes.policy_changes import POLICY_CHANGES
 from exdbsql.schema.changes.privilege_changes import change_access
 from exdbsql.schema.changes.publication_changes import PUBLICATION_CHANGES
-from exdbsql.schema.changes.range_changes import with_multiranges, without_constructors
 from exdbsql.schema.changes.schema_objects import OBJECT_CHANGES
 from exdbsql.schema.changes.statistics_changes import with_current_statistics
 from exdbsql.schema.changes.table_changes import create_table, drop_tables
@@ -46,6 +46,7 @@ from exdbsql.schema.changes.view_options import set_view_options
 from exdbsql.schema.changes.virtual_columns import check_virtual_columns
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.access_actions import DropOwned
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
     AlterDomain,
@@ -73,7 +74,6 @@ from exdbsql.schema.model.ddl_statements import (
     SetViewOptions,
 )
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.versioning.overrides import overridable
 
 _CHANGES: Final[dict[type[DdlStatement], Callable[[Dictionary, Any], Dictionary]]] = {
@@ -120,10 +120,13 @@ def apply_ddl(dictionary: Dictionary, stmt: DdlStatement) -> Dictionary:
 
 def _applied(dictionary: Dictionary, stmt: DdlStatement) -> Dictionary:
     if isinstance(stmt, AccessChange):
-        return change_access(dictionary, stmt)[0]
+        made = change_access(dictionary, stmt)[0]
+        return _completed(dictionary, made, stmt) if isinstance(stmt.action, DropOwned) else made
     for changes in (NAMESPACE_CHANGES, OBJECT_CHANGES, EXTENSION_CHANGES, PUBLICATION_CHANGES):
         if type(stmt) in changes:
-            return changes[type(stmt)](dictionary, stmt)
+            made = changes[type(stmt)](dictionary, stmt)
+            is_drop = isinstance(stmt, ddl.DropSchema | ddl.DropDatabase | ddl.DropObject | ddl.DropExtension)
+            return _completed(dictionary, made, stmt) if is_drop else made
     if isinstance(stmt, CreateTableLike):
         raise NotSupportedError(
             "LIKE in a list of definitions is not supported", hint="Execute each statement separately."
@@ -134,11 +137,21 @@ def _applied(dictionary: Dictionary, stmt: DdlStatement) -> Dictionary:
     authorize_ddl(dictionary, stmt)
     if isinstance(stmt, CreateDomain | AlterDomain):
         require_independent_domain(dictionary, stmt.new if isinstance(stmt, AlterDomain) else stmt.type)
-    if type(stmt) is DropType and dictionary.routines:
-        stmt = replace(stmt, names=with_multiranges(dictionary, stmt.names))
-        dictionary = without_constructors(dictionary, stmt.names, cascade=stmt.cascade)
     require_applicable(dictionary, stmt)
+    return _completed(dictionary, direct_effect(dictionary, stmt), stmt)
+
+
+@overridable
+def direct_effect(dictionary: Dictionary, stmt: DdlStatement) -> Dictionary:
+    """The dictionary with the objects of a statement changed, and without the users of those that it drops."""
     made = _CHANGES[type(stmt)](dictionary, stmt)
+    if made is not dictionary and isinstance(stmt, AlterTable | AlterType):
+        return without_lost(dictionary, made, changes_of(dictionary, made, stmt))
+    return made
+
+
+def _completed(dictionary: Dictionary, made: Dictionary, stmt: DdlStatement) -> Dictionary:
+    """`made`, in which all other objects have followed those that the statement has changed."""
     if made is dictionary:
         return made
     if renames_relation(stmt) or (isinstance(stmt, AlterType) and isinstance(stmt.action, ddl.RenameType)):
@@ -147,7 +160,7 @@ def _applied(dictionary: Dictionary, stmt: DdlStatement) -> Dictionary:
         made = with_dependents(dictionary, with_current_types(dictionary, made, stmt), stmt)
         made = with_owners(dictionary, made, stmt)
     made = with_followed_partitions(dictionary, made, stmt)
-    made = with_key_rules(dictionary, with_current_statistics(dictionary, made, stmt))
+    made = with_key_rules(dictionary, with_current_statistics(made, stmt))
     require_ordinary_parents(dictionary, made)
     require_extensions(dictionary, made)
     check_virtual_columns(dictionary, made)

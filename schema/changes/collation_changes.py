@@ -1,12 +1,9 @@
 """Keeps tables, indexes, domains and stored texts consistent with the user-defined collations that they name."""
 
-from collections.abc import Iterator
-
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.composite_changes import refreshed
 from exdbsql.schema.changes.dependents import with_changes_followed
-from exdbsql.schema.changes.routine_drops import require_unused, without_uses
-from exdbsql.schema.changes.uses import Use, entries_with, text_uses
+from exdbsql.schema.changes.uses import entries_with
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.collate_clauses import collate_clauses, declared_collations, with_declared
 from exdbsql.schema.model.dictionary import Dictionary
@@ -48,26 +45,6 @@ def with_renamed_uses(before: Dictionary, made: Dictionary, name: str, new_name:
     made = made.changed(**with_entries(made, entries))
     made = refreshed(before, made, [key for part, key in entries if part == "types"])
     return with_changes_followed(before, made, Changes({Ref("collation", name): new_name}))
-
-
-def collation_uses(dictionary: Dictionary, name: str) -> Iterator[Use]:
-    """The objects that name a collation. A column is given like a generated one, and a domain like its default."""
-    yield from text_uses(dictionary, Ref("collation", name))
-    for part, _, value in entries_with(dictionary, ("collations", name)):
-        if part == "tables" and value.query is not None:
-            yield Use(value, "query")
-        elif part == "tables":
-            yield from (Use(value, "generated", one.name) for one in value.columns if one.collation == name)
-        elif name in declared_collations(part, value):
-            yield Use(value, "index" if part == "indexes" else "domain default")
-
-
-def without_users(dictionary: Dictionary, name: str, *, cascade: bool) -> Dictionary:
-    """The dictionary without what depends on a collation. Raises 2BP01 unless `cascade` allows that."""
-    uses = list(collation_uses(dictionary, name))
-    if not cascade:
-        require_unused(dictionary, {f"collation {name}": uses})
-    return without_uses(dictionary, uses)
 
 
 def with_key_rules(before: Dictionary, made: Dictionary) -> Dictionary:

@@ -11,21 +11,16 @@ from collections.abc import Iterator
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.binder import checked_definition
-from exdbsql.schema.bound.refs import type_ref
-from exdbsql.schema.changes.alter_changes import drop_column
+from exdbsql.schema.bound.refs import holder_of
 from exdbsql.schema.changes.moves import moved_comments
-from exdbsql.schema.changes.table_changes import drop_tables
 from exdbsql.schema.changes.type_rules import check_composite
-from exdbsql.schema.changes.uses import dependency_lines, described, entries_with, text_uses, use_of
+from exdbsql.schema.changes.uses import described, entries_with
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_actions import DropColumn
-from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import duplicate_column, in_use, undefined_column, wrong_kind
-from exdbsql.schema.model.partition_members import key_columns
-from exdbsql.schema.model.partition_tree import with_partitions
+from exdbsql.schema.model.object_errors import duplicate_column, undefined_column, wrong_kind
 from exdbsql.schema.model.parts import value_of
 from exdbsql.schema.model.row_types import relation_of, row_type_name
 from exdbsql.schema.model.search_path import find_type
@@ -37,7 +32,6 @@ from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.nested_types import (
     converts_to,
     is_user_defined,
-    parts_of,
     user_types,
     with_element,
     with_parts,
@@ -110,15 +104,19 @@ def with_current_types(before: Dictionary, made: Dictionary, statement: ddl.DdlS
     ]
     if not changed:
         return made
-    version = made.version
+    version, lost = made.version, list(_cascaded_fields(before, made, changed))
+    # The fields of an extension's types go as by DROP ATTRIBUTE. CASCADE to any other stored field is refused.
+    of_extension = made.extensions is not before.extensions and all(
+        name in made.types and not is_own for name, is_own in lost
+    )
     for name in sorted(changed):
-        if _drops_field(before, statement, name):
+        if _drops_field(before, statement, name) or (name, False) in lost:
             require_no_constructors(before, made, name)
-        if find_type(made, name) is None:
-            made = _without_users(before, made, name, cascade=getattr(statement, "cascade", False))
         if isinstance(statement, ddl.AlterTable) and name == statement.name:
             _check_table_change(before, made, name)
-    return replace(refreshed(before, made, sorted(changed), drops_attributes(statement)), version=version)
+    return replace(
+        refreshed(before, made, sorted(changed), drops_attributes(statement) or of_extension), version=version
+    )
 
 
 def _drops_field(before: Dictionary, statement: ddl.DdlStatement, name: str) -> bool:
@@ -129,6 +127,15 @@ def _drops_field(before: Dictionary, statement: ddl.DdlStatement, name: str) -> 
         case ddl.AlterTable(actions=actions) if statement.name == name:
             return any(isinstance(one, DropColumn) and before.tables[name].has_column(one.name) for one in actions)
     return False
+
+
+def _cascaded_fields(before: Dictionary, made: Dictionary, names: list[str]) -> Iterator[tuple[str, bool]]:
+    """For each dropped field, its type or table, and whether the field had a user-defined type."""
+    for name in names:
+        old, new = (find_type(one, row_type_name(name)) for one in (before, made))
+        if isinstance(old, Composite) and isinstance(new, Composite) and len(new.members) < len(old.members):
+            lost = (one.declared for one in old.members if one.name not in new.shape.names)
+            yield from ((name, is_user_defined(one.element or one)) for one in lost)
 
 
 @overridable
@@ -152,7 +159,7 @@ def require_no_constructors(before: Dictionary, made: Dictionary, name: str) -> 
                 checked_definition(text, wider)
             except Error as error:
                 if error.sqlstate in (sqlstate.INVALID_TEXT_REPRESENTATION, sqlstate.CANNOT_COERCE):
-                    user = described(before, use_of(text))
+                    user = described(before, holder_of(text))
                     raise NotSupportedError(
                         f'cannot drop a field of "{name}" while {user} lists its values by position',
                         hint="Drop that definition, and create it again afterwards.",
@@ -172,48 +179,6 @@ def _check_table_change(before: Dictionary, made: Dictionary, name: str) -> None
     is_renamed = len(old.columns) == len(new.columns)
     if not is_renamed and (not added or any(one.default or one.generated or one.identity for one in added)):
         require_not_stored(before, name)
-
-
-def _without_users(before: Dictionary, made: Dictionary, name: str, *, cascade: bool) -> Dictionary:
-    """Drop the columns, fields and domains that have a dropped type."""
-
-    def has_it(declared: SqlType) -> bool:
-        element = declared.element or declared
-        return is_user_defined(element) and relation_of(element.name) == name
-
-    columns = [(table, one.name) for table, one in _columns_with(made, name) if has_it(one.domain or one.type)]
-    types = [made.types[key] for key in sorted(made.structure.keys(("type", name), "types"))]
-    types = [one for one in types if any(map(has_it, parts_of(one)))]
-    if not cascade and (columns or types):
-        lines = [f"column {column} of table {table}" for table, column in columns] + [f"type {t}" for t in types]
-        kind = "type" if name in before.types else "table"
-        texts = dependency_lines(made, {f"{kind} {name}": text_uses(before, type_ref(before, name))})
-        raise in_use(f"{kind} {name}", [f"{line} depends on type {name}" for line in lines] + texts)
-    for table, column in columns:
-        made = drop_column(made, table, column)
-    for one in types:
-        if isinstance(one, Composite):
-            kept = tuple(member for member in one.members if not has_it(member.declared))
-            made = made.changed(types=made.types.set(one.name, replace(one, members=kept)))
-        else:
-            made = without_columns_of(made, one.name)
-            made = made.changed(types=made.types.without([one.name]))
-            made = _without_users(before, made, one.name, cascade=True)
-    return made
-
-
-@overridable
-def without_columns_of(dictionary: Dictionary, name: str) -> Dictionary:
-    """The dictionary without the columns of a type. A table goes with a column of its partition key."""
-    for key, column in list(_columns_with(dictionary, name)):
-        table, kind = dictionary.tables.get(key), user_type(column)
-        if table and table.has_column(column.name) and kind and kind.name == name:
-            if column.name in key_columns(table):
-                tree = tuple(one.name for one in with_partitions(dictionary, [table]))
-                dictionary = drop_tables(dictionary, ddl.DropTable(tree, cascade=True))
-            else:
-                dictionary = drop_column(dictionary, key, column.name)
-    return dictionary
 
 
 def refreshed(before: Dictionary, made: Dictionary, names: list[str], drops: bool = False) -> Dictionary:

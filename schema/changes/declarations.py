@@ -17,11 +17,9 @@ from exdbsql.schema.types.range_types import RangeType
 
 
 def with_declarations(before: Dictionary, made: Dictionary, changes: Changes) -> Dictionary:
-    """`made` with the new names in these fields. Triggers and policies are dropped with their relation."""
+    """`made` with the new names in these fields. The switches of row security go with their table."""
     gone = [ref.name for ref in changes.dropped if ref.kind == "relation"]
-    values: dict[Entry, Any] = {
-        (part, name): None for part in ("triggers", "policies") for name in gone if name in getattr(made, part)
-    }
+    values: dict[Entry, Any] = {("policies", name): None for name in gone if name in made.policies}
     values |= followed_entries(made, changes)
     routines: dict[Routine, Routine] = {}
     for part, key, value in entries_with(before, *(term for ref in changes.renamed for term in terms_for(ref))):

@@ -1,6 +1,7 @@
 """Keeps the meaning of all definitions when DDL changes the objects under them.
 
-1. A definition that uses a dropped object is dropped with CASCADE, and otherwise prevents the statement.
+1. A definition that uses a dropped object is dropped with CASCADE, and otherwise prevents the statement
+   (:mod:`exdbsql.schema.changes.drops`).
 2. One that uses a column prevents a change of its type.
 3. Any other is bound in the old dictionary, and printed for the new one.
 4. The printed text is bound again. If its meaning differs, the definition is made explicit and printed once more.
@@ -11,35 +12,33 @@ follow its columns in ALTER TABLE, like its keys.
 """
 
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import Final, NamedTuple
 
 from exdbsql.schema.bound.changes import changes_of
-from exdbsql.schema.bound.refs import spelled_objects, type_ref
+from exdbsql.schema.bound.edges import Edge
+from exdbsql.schema.bound.refs import holder_of
 from exdbsql.schema.changes.composite_changes import refreshed
 from exdbsql.schema.changes.declarations import with_declarations
-from exdbsql.schema.changes.routine_drops import require_unused, without_uses
-from exdbsql.schema.changes.uses import Use, described, described_object, terms_for, use_of
-from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.changes.drops import Cascade, removed
+from exdbsql.schema.changes.uses import Uses, described, entry_of, readers_of, terms_for
+from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.binder import Definition
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
 from exdbsql.schema.model.refs import Changes, Ref, routine_ref
-from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.model.stored_texts import TEXT_PARTS, StoredText, texts_of, with_texts
-from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.versioning.overrides import overridable
 
 _USED_BY: Final = {
-    "query": "by a view or rule",
-    "body": "by a function or procedure",
-    "condition": "in a trigger definition",
+    "rule": "by a view or rule",
+    "routine": "by a function or procedure",
+    "trigger": "in a trigger definition",
     "policy": "in a policy definition",
-    "filter": "by a publication WHERE clause",
+    "published_tables": "by a publication WHERE clause",
 }
 
 
@@ -53,7 +52,7 @@ class Place(NamedTuple):
 
 @overridable
 def with_dependents(before: Dictionary, made: Dictionary, statement: ddl.DdlStatement) -> Dictionary:
-    """`made`, whose definitions have followed a statement. Raises 2BP01 or 0A000 if one prevents it."""
+    """`made`, whose definitions have followed a statement. Raises 0A000 if one prevents it."""
     return with_changes_followed(before, made, changes_of(before, made, statement))
 
 
@@ -63,18 +62,7 @@ def with_changes_followed(before: Dictionary, made: Dictionary, changes: Changes
     after = with_declarations(before, made, changes)
     texts = kept_texts(before, after, changes, candidates(before, changes))
     bound = bound_texts(texts, before, changes)
-    uses = dropped_uses(before, after, changes)
-    for place, definition in bound.items():
-        for ref in definition.references:
-            uses.setdefault(ref, []).extend(map(use_of, texts[place]))
-    for ref in sorted(changes.dropped | changes.retyped):
-        listing = (one for one in after.triggers.get(ref.name, ()) if ref.member in one.columns)
-        uses.setdefault(ref, []).extend(Use(one, "condition") for one in listing)
-        uses[ref] += (
-            Use(one, "filter") for one in after.published_tables.get(ref.name, ()) if ref.member in one.columns
-        )
-    _require_same_types(before, changes, uses)
-    after = without_lost(before, after, changes, {ref: uses[ref] for ref in changes.dropped})
+    _require_same_types(before, after, changes)
     after = reprinted(before, after, changes, {one: texts[one][0] for one in bound}, bound)
     return made if after is made else replace(after, version=made.version)
 
@@ -97,28 +85,7 @@ def candidates(before: Dictionary, changes: Changes) -> set[Entry]:
     found = {one for one in before.dependents(*terms) if one[0] != "indexes"}
     found.update(("routines", ref.name) for ref in changes.renamed if ref.kind == "routine")  # It qualifies arguments.
     found.update(("indexes", name) for term in terms for name in before.references.keys(term, "indexes"))
-    # Rows and labels reach a text through any view, column, field or result that can have them.
-    todo = [term for name in changes.reshaped for term in terms_for(Ref("relation", name))]
-    seen = set(todo)
-    for term in todo:
-        for part, key in (one for one in before.dependents(term) if one[0] in TEXT_PARTS):
-            if part != "indexes" or before.indexes[key].table not in changes.reshaped:
-                found.add((part, key))
-            more = set(terms_for(Ref("routine" if part == "routines" else "relation", key))) - seen
-            declares = part in ("tables", "types", "routines") and term in before.structure.terms[part, key]
-            if more and (declares or (part == "views" and _passes_rows(before, key))):
-                seen |= more
-                todo += more
-    return found
-
-
-def _passes_rows(dictionary: Dictionary, view: str) -> bool:
-    """Whether other texts can get a row or a value of a user-defined type from a view."""
-    if dictionary.dependents(*terms_for(Ref("relation", view))):
-        with suppress(DataError, NotSupportedError, ProgrammingError):
-            types = (kind.element or kind for _, kind in dictionary.binder.row_type(view, dictionary).attributes or ())
-            return any(kind.is_record or is_user_defined(kind) for kind in types)
-    return False
+    return found | readers_of(before, changes.reshaped)
 
 
 def place_of(part: str, key: str, text: StoredText, changes: Changes) -> Place:
@@ -146,32 +113,32 @@ def kept_texts(
     return {place: found for place, found in texts.items() if place in kept}
 
 
-def dropped_uses(before: Dictionary, after: Dictionary, changes: Changes) -> dict[Ref, list[Use]]:
-    """The remaining uses of the dropped relations and types."""
-    uses: dict[Ref, list[Use]] = {ref: [] for ref in changes.dropped if ref.kind != "column"}
-    entries = before.dependents(*(term for ref in uses for term in terms_for(ref)))
-    for name in sorted(key for part, key in entries if part == "routines"):
-        for routine in after.routines.get(name, ()):
-            for ref in uses.keys() & {type_ref(before, user_type_name(one) or "") for one in routine.types}:
-                uses[ref].append(Use(routine))
-    for texts in kept_texts(before, after, changes, entries).values():
-        for ref in uses.keys() & spelled_objects(texts[0], before).values():
-            uses[ref] += map(use_of, texts)
-    return uses
-
-
-def _require_same_types(before: Dictionary, changes: Changes, uses: Mapping[Ref, list[Use]]) -> None:
+def _require_same_types(before: Dictionary, after: Dictionary, changes: Changes) -> None:
+    uses = Uses(before)
     for ref in sorted(changes.retyped):
-        for use in (one for one in uses[ref] if one.place in _USED_BY):
-            detail = f'{described(before, use)} depends on column "{ref.member}"'
-            raise NotSupportedError(f"cannot alter type of a column used {_USED_BY[use.place]}", detail=detail)
+        for edge in uses.of(ref):
+            if edge.user.kind in _USED_BY and (edge.text is None or _is_kept(after, edge)):
+                detail = f'{described(before, edge.user)} depends on column "{ref.member}"'
+                raise NotSupportedError(f"cannot alter type of a column used {_USED_BY[edge.user.kind]}", detail=detail)
 
 
-def without_lost(before: Dictionary, after: Dictionary, changes: Changes, uses: Mapping[Ref, list[Use]]) -> Dictionary:
-    """`after` without the uses of dropped objects. Raises 2BP01 unless the changes cascade."""
-    blocked = (ref for ref in sorted(uses) if uses[ref] and (ref in changes.restricted or not changes.cascades))
-    require_unused(before, {described_object(before, ref): uses[ref] for ref in blocked})
-    return without_uses(after, [use for ref in sorted(uses) for use in uses[ref]])
+def _is_kept(made: Dictionary, edge: Edge) -> bool:
+    """Whether a statement has neither dropped nor replaced the text of an edge."""
+    entry = entry_of(made, edge.user)
+    return edge.text is not None and place_of(*entry, edge.text, Changes()) in _texts_at(made, [entry], Changes())
+
+
+def without_lost(before: Dictionary, made: Dictionary, changes: Changes) -> Dictionary:
+    """`made` without the texts that use what ALTER has dropped, and their dependents. Raises 2BP01 without CASCADE."""
+
+    def remains(edge: Edge) -> bool:
+        return _is_kept(made, edge) if edge.text else edge.used not in changes.dropped
+
+    uses = Uses(before)
+    for ref in sorted(changes.restricted if changes.cascades else changes.dropped):
+        Cascade(uses, [ref], remains).require_no_dependents()
+    gone = Cascade(uses, sorted(changes.dropped), remains).gone - changes.dropped
+    return replace(removed(made, gone), version=made.version) if gone else made
 
 
 def reprinted(
@@ -214,7 +181,7 @@ def printed_for(bound: Definition, changes: Changes, after: Dictionary, is_expli
 
 
 def _refusal(before: Dictionary, text: StoredText, error: Error | None) -> NotSupportedError:
-    message = f"cannot make this change while {described(before, use_of(text))} depends on the object"
+    message = f"cannot make this change while {described(before, holder_of(text))} depends on the object"
     detail = error.message if error else "A name in its definition would mean something else."
     return NotSupportedError(message, detail=detail, hint="Drop the dependent object first.")
 

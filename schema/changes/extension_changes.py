@@ -4,12 +4,8 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.changes.extension_uses import (
-    dependents,
-    described_dependent,
-    duplicate_function,
-    without_dependents,
-)
+from exdbsql.schema.changes.drops import without_objects
+from exdbsql.schema.changes.extension_uses import duplicate_function
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.changes.type_rules import require_no_such_type
 from exdbsql.schema.errors import DataError, ProgrammingError
@@ -19,7 +15,7 @@ from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey, database_key, denied, initial_acl
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.extensions import Extension
-from exdbsql.schema.model.object_errors import in_use
+from exdbsql.schema.model.refs import Ref
 from exdbsql.schema.structures.copies import replace
 
 
@@ -95,18 +91,8 @@ def _comment(dictionary: Dictionary, statement: ddl.CommentOnExtension) -> Dicti
 
 def _drop(dictionary: Dictionary, statement: ddl.DropExtension) -> Dictionary:
     names = [name for name in statement.names if name in dictionary.extensions or not statement.if_exists]
-    for extension in [_owned(dictionary, name, statement.role) for name in dict.fromkeys(names)]:
-        found = dependents(dictionary, extension.name)
-        if found and not statement.cascade:
-            users = dict.fromkeys(described_dependent(dictionary, one) for one in found)
-            what = f"extension {extension.name}"
-            raise in_use(what, (f"{user} depends on {what}" for user in users))
-        made = without_dependents(dictionary, found)
-        access = made.access
-        if _key(extension.name) in access.objects:
-            access = replace(access, objects=access.objects.without([_key(extension.name)]))
-        dictionary = made.changed(extensions=made.extensions.without([extension.name]), access=access)
-    return dictionary
+    gone = [Ref("extension", _owned(dictionary, name, statement.role).name) for name in names]
+    return without_objects(dictionary, gone, cascade=statement.cascade)
 
 
 EXTENSION_CHANGES: Final[dict[type[ddl.DdlStatement], Callable[[Dictionary, Any], Dictionary]]] = {

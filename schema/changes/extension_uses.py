@@ -1,100 +1,20 @@
-"""Finds and drops the objects that depend on an extension, and refuses those whose extension is not installed.
+"""Refuses the definitions whose extension is not installed, and those that take the name of an extension's member."""
 
-The lookups of the dictionary give the candidates. A stored text depends on an extension if it binds only with it.
-"""
-
-from collections.abc import Callable, Iterable, Iterator
-from functools import partial
-from typing import Any, Final
+from collections.abc import Iterator
+from typing import Any
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.binder import checked_definition
-from exdbsql.schema.changes.routine_drops import without_uses
-from exdbsql.schema.changes.uses import Use, described, entries_with, use_of
+from exdbsql.schema.bound.edges import is_in_same_database
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.extensions.manifests import extensions, install_hint, listing
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, schema_of, split_name, stored_schema
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.ddl_actions import DropColumn
-from exdbsql.schema.model.dependencies import Member, declared_members
+from exdbsql.schema.model.dependencies import declared_members
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.extensions import mentioned_extensions, providers
-from exdbsql.schema.model.partition_members import key_columns
 from exdbsql.schema.model.parts import changed_entries, parts_of
-from exdbsql.schema.model.routine_lookup import support_calls, support_functions
 from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.stored_texts import StoredText, texts_of
+from exdbsql.schema.model.stored_texts import texts_of
 from exdbsql.schema.structures.copies import replace
-
-_LIKE: Final = {"column": "generated", "domain": "domain default"}
-"""For a place with a declared type, the place of a text that goes with the same object."""
-
-
-def dependents(dictionary: Dictionary, name: str) -> list[Use]:
-    """The objects that depend on an extension directly. The places are those of `StoredText` and `Member`."""
-    own = bare_name(name)
-    without = _without(dictionary, lambda other: bare_name(other) == own)
-    found: list[Use] = []
-    temporary = [one for one in entries_with(dictionary, ("extension", own)) if _is_temporary(one[1])]
-    for part, _, value in entries_with(dictionary, ("extension", name)) + temporary * (name != own):
-        found += [Use(one) for one in value if _has_support_from(dictionary, one, own)] if part == "routines" else ()
-        members = (one for one in declared_members(part, value) if one.extension == own)
-        found += [Use(*one[2:]) for one in members if one.name or _is_scalar(dictionary, one)]
-        for text in texts_of(part, value):
-            if own in mentioned_extensions(text.text) and _binds(dictionary, text) and not _binds(without, text):
-                found.append(use_of(text))
-    return found
-
-
-def _has_support_from(dictionary: Dictionary, routine: Routine, extension: str) -> bool:
-    """Whether an aggregate calls a function of an extension."""
-    defined = support_functions(dictionary, routine)
-    names = (name for field, (name, _) in support_calls(routine).items() if field not in defined)
-    return any(one.name == extension for name in names for one in providers(name))
-
-
-def _is_scalar(dictionary: Dictionary, member: Member) -> bool:
-    """Whether the key of an index is a column whose type has no default class but that of the extension."""
-    if not member.part:
-        return False
-    kind = dictionary.tables[member.owner.table].column(member.part).type
-    return not (kind.is_array or kind.is_json or (kind.definition and listing("types", kind.name)))
-
-
-def _without(dictionary: Dictionary, is_hidden: Callable[[str], bool]) -> Dictionary:
-    return replace(dictionary, extensions=dictionary.extensions.without(filter(is_hidden, dictionary.extensions)))
-
-
-def _is_elsewhere(name: str, other: str) -> bool:
-    return split_name(name)[0] != split_name(other)[0]
-
-
-def _binds(dictionary: Dictionary, text: StoredText) -> bool:
-    return dictionary.binder.bind(text, dictionary).error is None
-
-
-def described_dependent(dictionary: Dictionary, use: Use) -> str:
-    """The object as PostgreSQL's messages name it."""
-    if use.place == "field":
-        return f"column {use.member} of composite type {use.owner.name}"
-    return described(dictionary, use._replace(place=_LIKE.get(use.place, use.place)))
-
-
-def without_dependents(dictionary: Dictionary, uses: Iterable[Use]) -> Dictionary:
-    """The dictionary after CASCADE. An object may have gone with an earlier one."""
-    for owner, place, member in sorted(uses, key=lambda use: use.place in ("column", "field", "domain")):
-        if place == "field":
-            change = ddl.AttributeChange("drop", member, None, True)
-            dictionary = dictionary.with_ddl(ddl.AlterType(owner.name, ddl.ChangeAttributes((change,))))
-        elif place == "column" and owner.query is None:
-            if member in key_columns(owner):
-                dictionary = dictionary.with_ddl(ddl.DropTable((owner.name,), True, True))
-            dictionary = dictionary.with_ddl(
-                ddl.AlterTable(owner.name, (DropColumn(member, True, True),), True, is_step=True)
-            )
-        else:
-            dictionary = without_uses(dictionary, [Use(owner, {**_LIKE, "column": "query"}.get(place, place), member)])
-    return dictionary
 
 
 def require_extensions(before: Dictionary, made: Dictionary) -> None:
@@ -111,9 +31,10 @@ def require_extensions(before: Dictionary, made: Dictionary) -> None:
                     f'type "{one.name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT, hint=hint
                 )
         if any(bare_name(other) == bare_name(name) for other in made.extensions):  # The binder sees all databases.
+            own = made.extensions.without(one for one in made.extensions if not is_in_same_database(key, one))
             for text in texts_of(part, value):
-                if _binds(made, text):
-                    checked_definition(text, _without(made, partial(_is_elsewhere, key)))
+                if made.binder.bind(text, made).error is None:
+                    checked_definition(text, replace(made, extensions=own))
 
 
 def replaces_member(dictionary: Dictionary, routine: Routine) -> bool:

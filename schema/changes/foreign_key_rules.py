@@ -95,9 +95,3 @@ def _require_same_family(key: ForeignKey, own: SqlType, name: str, other: SqlTyp
     message = f'foreign key constraint "{key.name}" cannot be implemented'
     detail = f'Key columns "{name}" and "{parent_name}" are of incompatible types: {own} and {other}.'
     raise ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH, detail=detail)
-
-
-def without_foreign_keys(table: Table, names: Iterable[str]) -> Table:
-    """`table` without the foreign keys of these names."""
-    gone = set(names)
-    return replace(table, foreign_keys=tuple(key for key in table.foreign_keys if key.name not in gone))

@@ -2,14 +2,15 @@
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
-from exdbsql.schema.changes.alter_rules import release_indexes
+from exdbsql.schema.changes.drops import without_relations
 from exdbsql.schema.changes.object_renames import rename_index
 from exdbsql.schema.changes.type_rules import require_no_composite
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.model.ddl_statements import AlterIndex, CreateIndex, DropIndex
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import required_by, wrong_kind
+from exdbsql.schema.model.object_errors import wrong_kind
+from exdbsql.schema.model.partition_members import table_of_index
 from exdbsql.schema.model.table_rules import complete_index
 from exdbsql.schema.structures.copies import replace
 
@@ -40,18 +41,13 @@ def alter_index(dictionary: Dictionary, stmt: AlterIndex) -> Dictionary:
 def drop_indexes(dictionary: Dictionary, stmt: DropIndex) -> Dictionary:
     """The dictionary without the indexes."""
     for name in stmt.names:
-        if name not in dictionary.indexes or dictionary.indexes[name].exclusion is not None:
+        if table_of_index(dictionary, name) is None:
             _refuse(dictionary, name, if_exists=stmt.if_exists)
-    gone = {name for name in stmt.names if name in dictionary.indexes}
-    dictionary = release_indexes(dictionary, gone, cascade=stmt.cascade)
-    return dictionary.changed(indexes=dictionary.indexes.without(gone)) if gone else dictionary
+    return without_relations(dictionary, stmt.names, cascade=stmt.cascade)
 
 
 def _refuse(dictionary: Dictionary, name: str, *, if_exists: bool) -> None:
     """Raises unless the index simply does not exist and need not."""
-    index = dictionary.indexes.get(name)
-    if (table := dictionary.table_of_key(name) if index is None else dictionary.tables[index.table]) is not None:
-        raise required_by(f"index {name}", f"constraint {name} on table {table.name}")
     if name in dictionary.relation_names():
         right = f"Use DROP {dictionary.kind_of_relation(name)} to remove it."
         raise wrong_kind(name, "an index", right)

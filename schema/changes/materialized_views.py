@@ -3,7 +3,8 @@
 from collections.abc import Callable
 from typing import Any, Final
 
-from exdbsql.schema.changes.alter_changes import alter_table, with_table
+from exdbsql.schema.changes.alter_changes import alter_table
+from exdbsql.schema.changes.alter_rules import with_table
 from exdbsql.schema.changes.object_changes import create_view
 from exdbsql.schema.changes.table_changes import create_table, drop_tables
 from exdbsql.schema.model import ddl_statements as ddl

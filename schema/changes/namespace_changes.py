@@ -5,9 +5,9 @@ from typing import Any, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.dependents import with_changes_followed
+from exdbsql.schema.changes.drops import without_owned
 from exdbsql.schema.changes.moves import with_new_names
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
-from exdbsql.schema.changes.routine_drops import without_routines
 from exdbsql.schema.changes.routine_entries import routines_in, with_routines
 from exdbsql.schema.changes.schema_objects import with_moved_objects
 from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type
@@ -25,16 +25,13 @@ from exdbsql.schema.lexer.stored_names import (
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import SUPERUSER, Access, ObjectKey, database_key, denied, initial_acl, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import in_use, undefined_relation, undefined_type, wrong_kind
+from exdbsql.schema.model.object_errors import undefined_relation, undefined_type, wrong_kind
 from exdbsql.schema.model.oids import RESERVED_DATABASES
-from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS, described_entry
-from exdbsql.schema.model.parts import Entry, value_of, with_entries
 from exdbsql.schema.model.refs import Changes, Ref, routine_ref
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.table_rules import require_new_relation
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.versioning.overrides import overridable
 
 
 def _with_owner(access: Access, user: str, owner: str | None, *keys: ObjectKey) -> Access:
@@ -107,52 +104,13 @@ def _drop_schemas(dictionary: Dictionary, statement: ddl.DropSchema) -> Dictiona
     gone = [name for name in statement.names if name in dictionary.schemas or not statement.if_exists]
     for name in gone:
         dictionary.access.require_owner(statement.role, require_schema(dictionary, name))
-        members = [*members_of(dictionary, {name}), *(one.description for one in routines_in(dictionary, {name}))]
-        members += [f"extension {one}" for one in _extensions_in(dictionary, {name})]
-        entries = _optional_entries(dictionary, "schema", {name})
-        members += [described_entry(part, key) for part, key in entries if OPTIONAL_PARTS[part].drop]
-        if members and not statement.cascade:
-            raise in_use(f"schema {name}", (f"{key} depends on schema {name}" for key in members))
-    return without_schemas(dictionary, gone) if gone else dictionary
+    return without_owned(dictionary, [ObjectKey("schema", name) for name in gone], cascade=statement.cascade)
 
 
 def _extensions_in(dictionary: Dictionary, schemas: Collection[str]) -> tuple[str, ...]:
     return tuple(
         sorted(name for schema in schemas for name in dictionary.structure.keys(("schema", schema), "extensions"))
     )
-
-
-def _optional_entries(dictionary: Dictionary, kind: str, names: Collection[str]) -> list[Entry]:
-    """The entries of optional parts that belong to some schemas or databases."""
-    return sorted(one for one in dictionary.dependents(*((kind, name) for name in names)) if one[0] in OPTIONAL_PARTS)
-
-
-def _without_optional_entries(made: Dictionary, kind: str, names: Collection[str]) -> Dictionary:
-    for part, key in _optional_entries(made, kind, names):
-        if (drop := OPTIONAL_PARTS[part].drop) and (value := value_of(made, part, key)) is not None:
-            made = made.with_ddl(drop(key, value))
-    remaining = dict.fromkeys(_optional_entries(made, kind, names))
-    return made.changed(**with_entries(made, remaining)) if remaining else made
-
-
-@overridable
-def without_schemas(dictionary: Dictionary, gone: Collection[str]) -> Dictionary:
-    """The dictionary without some schemas, their members and what depends on these."""
-    members = members_of(dictionary, gone)
-    materialized = tuple(key.name for key in members if key.kind == "table" and dictionary.tables[key.name].query)
-    made = dictionary.with_ddl(ddl.DropMaterializedView(materialized, cascade=True))
-    drops = ("view", ddl.DropView), ("table", ddl.DropTable), ("sequence", ddl.DropSequence), ("type", ddl.DropType)
-    for kind, drop in drops:
-        made = made.with_ddl(drop(tuple(key.name for key in members if key.kind == kind), True, True))
-    made = without_routines(made, routines_in(made, gone), cascade=True)
-    made = made.with_ddl(ddl.DropExtension(_extensions_in(made, gone), True, True))
-    made = _without_optional_entries(made, "schema", gone)
-    access = replace(
-        made.access,
-        objects=made.access.objects.without(ObjectKey("schema", name) for name in gone),
-        defaults=made.access.defaults.without(key for key in made.access.defaults if key.schema in gone),
-    )
-    return made.changed(schemas=made.schemas.difference(gone), access=access)
 
 
 def _set_schema(dictionary: Dictionary, statement: ddl.SetSchema) -> Dictionary:
@@ -273,8 +231,8 @@ def _drop_database(dictionary: Dictionary, statement: ddl.DropDatabase) -> Dicti
         return dictionary
     gone = _require_database(dictionary, statement.name)
     dictionary.access.require_owner(statement.role, gone)
-    made = without_schemas(dictionary, _schemas_of(dictionary, gone.name, "drop"))
-    made = _without_optional_entries(made, "database", {gone.name})
+    schemas = [ObjectKey("schema", name) for name in _schemas_of(dictionary, gone.name, "drop")]
+    made = without_owned(dictionary, schemas, cascade=True)
     return made.changed(
         databases=made.databases.without((gone.name,)),
         access=replace(

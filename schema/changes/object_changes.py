@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
-from exdbsql.schema.changes.composite_changes import without_columns_of
+from exdbsql.schema.changes.drops import without_objects, without_relations
 from exdbsql.schema.changes.object_renames import rename_relation
 from exdbsql.schema.changes.range_changes import with_range_members
 from exdbsql.schema.changes.type_rules import (
@@ -38,12 +38,12 @@ from exdbsql.schema.model.object_errors import (
     wrong_kind,
 )
 from exdbsql.schema.model.queries import read_relations
+from exdbsql.schema.model.refs import Ref
 from exdbsql.schema.model.sequences import altered_sequence, made_sequence
 from exdbsql.schema.model.table import CommentKey, Sequence
 from exdbsql.schema.model.table_rules import require_new_relation
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.range_types import RangeType
-from exdbsql.schema.versioning.overrides import overridable
 
 
 def create_type(dictionary: Dictionary, stmt: CreateType) -> Dictionary:
@@ -58,7 +58,7 @@ def create_type(dictionary: Dictionary, stmt: CreateType) -> Dictionary:
 
 
 def drop_types(dictionary: Dictionary, stmt: DropType) -> Dictionary:
-    """The dictionary without the enum types, which nothing may use unless CASCADE says so."""
+    """The dictionary without the types."""
     gone = [name for name in stmt.names if name in dictionary.types]
     for name in stmt.names:
         if name not in gone and (name in dictionary.tables or name in dictionary.views):
@@ -66,14 +66,9 @@ def drop_types(dictionary: Dictionary, stmt: DropType) -> Dictionary:
             raise required_by(f"type {name}", f"{kind} {name}")
         if name not in gone and not stmt.if_exists:
             raise undefined_type(name, dictionary.types)
-    if not gone:
-        return dictionary
-    for name in gone:
-        if isinstance(stmt, DropDomain):
-            require_domain(name, dictionary.types)
-        if stmt.cascade:
-            dictionary = without_columns_of(dictionary, name)
-    return dictionary.changed(types=dictionary.types.without(gone))
+    for name in gone if isinstance(stmt, DropDomain) else ():
+        require_domain(name, dictionary.types)
+    return without_objects(dictionary, (Ref("type", name) for name in gone), cascade=stmt.cascade)
 
 
 def create_sequence(dictionary: Dictionary, stmt: CreateSequence) -> Dictionary:
@@ -121,16 +116,11 @@ def _is_identity(dictionary: Dictionary, sequence: Sequence) -> bool:
     return dictionary.tables[table].column(column).identity is not None
 
 
-@overridable
 def drop_sequences(dictionary: Dictionary, stmt: DropSequence) -> Dictionary:
     """The dictionary without the sequences, which no identity column may use."""
     gone = {name for name in stmt.names if name in dictionary.sequences}
     _require_known(dictionary, set(stmt.names) - gone, "sequence", dictionary.sequences, stmt.if_exists)
-    for name in sorted(gone):
-        if _is_identity(dictionary, dictionary.sequences[name]):
-            table, column = dictionary.sequences[name].owned_by or ("", "")
-            raise required_by(f"sequence {name}", f"column {column} of table {table}")
-    return dictionary.changed(sequences=dictionary.sequences.without(gone)) if gone else dictionary
+    return without_relations(dictionary, stmt.names, cascade=stmt.cascade)
 
 
 def create_view(dictionary: Dictionary, stmt: CreateView) -> Dictionary:
@@ -157,7 +147,7 @@ def drop_views(dictionary: Dictionary, stmt: DropView) -> Dictionary:
     """The dictionary without the views."""
     gone = {name for name in stmt.names if name in dictionary.views}
     _require_known(dictionary, set(stmt.names) - gone, "view", dictionary.views, stmt.if_exists)
-    return dictionary.changed(views=dictionary.views.without(gone)) if gone else dictionary
+    return without_relations(dictionary, stmt.names, cascade=stmt.cascade)
 
 
 def _require_known(dictionary: Dictionary, missing: set[str], what: str, known: Iterable[str], if_exists: bool) -> None:

@@ -47,8 +47,6 @@ def _names_tree(dictionary: Dictionary, statement: ddl.DdlStatement) -> bool:
             tables = [dictionary.tables.get(name)]
         case ddl.CreateIndex(index):
             tables = [dictionary.tables.get(index.table)]
-        case ddl.DropTable(names):
-            tables = [dictionary.tables.get(one) for one in names]
         case ddl.AlterIndex(name):
             tables = [table_of_index(dictionary, name)]
         case ddl.DropIndex(names):

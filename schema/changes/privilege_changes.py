@@ -6,11 +6,11 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
+from exdbsql.schema.changes.drops import without_owned
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
 from exdbsql.schema.changes.policy_entries import with_policy_roles
 from exdbsql.schema.changes.publication_changes import require_fitting_owner
 from exdbsql.schema.changes.role_changes import RoleChanges, with_role_replaced
-from exdbsql.schema.changes.routine_drops import without_owned_routines
 from exdbsql.schema.changes.routine_entries import routines_in
 from exdbsql.schema.changes.schema_objects import object_key
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
@@ -44,14 +44,6 @@ from exdbsql.schema.model.access import (
 from exdbsql.schema.model.admissions import Admission
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
-    DropExtension,
-    DropMaterializedView,
-    DropObject,
-    DropSchema,
-    DropSequence,
-    DropTable,
-    DropType,
-    DropView,
 )
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.large_objects import missing_object
@@ -345,20 +337,8 @@ class _Changes(RoleChanges):
         roles = action.roles
         owned = self._owned_by(roles)
         self.dictionary = with_policy_roles(self.dictionary, dict.fromkeys(roles), self._database)
-        self.dictionary = without_owned_routines(self.dictionary, owned, cascade=action.cascade)
-        views = tuple(key.name for key in owned if key.kind == "table" and self.dictionary.tables[key.name].query)
-        self.dictionary = self.dictionary.with_ddl(DropMaterializedView(views, True, action.cascade))
-        for kind, drop in (("view", DropView), ("table", DropTable), ("sequence", DropSequence), ("type", DropType)):
-            if names := tuple(key.name for key in owned if key.kind == kind):
-                # Dropping a type's columns rewrites rows, which only DROP TYPE itself does.
-                self.dictionary = self.dictionary.with_ddl(drop(names, True, action.cascade and kind != "type"))
-        for kind in PARTS:
-            names = tuple(key.name for key in owned if key.kind == kind)
-            self.dictionary = self.dictionary.with_ddl(DropObject(kind, names, True))
-        extensions = tuple(key.name for key in owned if key.kind == "extension")
-        self.dictionary = self.dictionary.with_ddl(DropExtension(extensions, True, False))
-        schemas = tuple(key.name for key in owned if key.kind == "schema" and bare_name(key.name) != PUBLIC_SCHEMA)
-        self.dictionary = self.dictionary.with_ddl(DropSchema(schemas, True, action.cascade))
+        owned = [key for key in owned if key.kind != "schema" or bare_name(key.name) != PUBLIC_SCHEMA]
+        self.dictionary = without_owned(self.dictionary, owned, cascade=action.cascade)
         self.access = self.dictionary.access
         for key, (owner, grants) in self.lists_naming(*roles):
             if owner not in roles and self._is_here(key) and self.access.owns(self.user, key):

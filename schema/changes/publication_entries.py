@@ -17,12 +17,11 @@ def with_member(dictionary: Dictionary, part: str, old: PublicationMember, new: 
     return dictionary.changed(**with_entries(dictionary, {(part, old.name): members or None}))
 
 
-def with_members_moved(dictionary: Dictionary, publication: str, new_name: str | None) -> Dictionary:
-    """The dictionary in which the members of a publication have its new name, or are gone for None."""
+def with_members_moved(dictionary: Dictionary, publication: str, new_name: str) -> Dictionary:
+    """The dictionary in which the members of a publication have its new name."""
     for part in MEMBER_PARTS:
         for old in members_of(dictionary, part, publication).values():
-            new = old._replace(publication=bare_name(new_name)) if new_name else None
-            dictionary = with_member(dictionary, part, old, new)
+            dictionary = with_member(dictionary, part, old, old._replace(publication=bare_name(new_name)))
     return dictionary
 
 

@@ -1,21 +1,19 @@
-"""Creates and drops what belongs to a range type: its multirange type and the constructors of both.
+"""Creates what belongs to a range type: its multirange type and the constructors of both.
 
 As in PostgreSQL, the constructors are functions of their own. They keep their names when a type is renamed.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.extension_uses import duplicate_function
 from exdbsql.schema.changes.ownership import require_schema
-from exdbsql.schema.changes.routine_drops import without_routines
 from exdbsql.schema.changes.routine_entries import current
 from exdbsql.schema.changes.routine_rules import support_result
 from exdbsql.schema.changes.type_rules import require_new_type, type_names
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name, schema_of, sibling_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import required_by
 from exdbsql.schema.model.routine_lookup import difference_function
 from exdbsql.schema.model.routine_types import user_type_text
 from exdbsql.schema.model.routines import Argument, Routine
@@ -67,21 +65,3 @@ def _check_difference(dictionary: Dictionary, made: RangeType, role: str) -> Non
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
     if function is not None:
         dictionary.access.require(role, function.key, "EXECUTE")
-
-
-def with_multiranges(dictionary: Dictionary, names: Sequence[str]) -> tuple[str, ...]:
-    """The types that DROP TYPE drops for some names. A multirange type goes only with its range type (2BP01)."""
-    ranges = [one for one in map(dictionary.types.get, names) if isinstance(one, RangeType)]
-    for one in ranges:
-        if one.range.name not in names:
-            hint = f"You can drop type {one.partner_name} instead."
-            raise required_by(f"type {one.name}", f"type {one.partner_name}", hint)
-    return tuple(dict.fromkeys([*names, *(one.partner_name for one in ranges)]))
-
-
-def without_constructors(dictionary: Dictionary, types: Sequence[str], *, cascade: bool) -> Dictionary:
-    """The dictionary without the constructors of some types."""
-    names = sorted(name for one in types for name in dictionary.structure.keys(("type", one), "routines"))
-    found = (one for name in names for one in dictionary.routines[name] if one.is_constructor)
-    results = set(map(user_type_text, types))
-    return without_routines(dictionary, [one for one in found if one.result in results], cascade=cascade)

@@ -5,9 +5,9 @@ from typing import cast
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.refs import database_of
+from exdbsql.schema.changes.drops import without_objects
 from exdbsql.schema.changes.extension_uses import duplicate_function, replaces_member
 from exdbsql.schema.changes.ownership import new_acl, require_schema
-from exdbsql.schema.changes.routine_drops import without_routines
 from exdbsql.schema.changes.routine_entries import current, with_routines
 from exdbsql.schema.changes.routine_rules import check_replacement, completed
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
@@ -15,7 +15,7 @@ from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, in_sc
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import INITIAL_ACCESS, denied, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.refs import Changes
+from exdbsql.schema.model.refs import Changes, routine_ref
 from exdbsql.schema.model.routine_lookup import find_routine, matching, support_functions
 from exdbsql.schema.model.routine_types import shown_type
 from exdbsql.schema.model.routines import INVALID_DEFINITION, Routine, RoutineName
@@ -153,7 +153,7 @@ def drop_routines(dictionary: Dictionary, statement: ddl.DropRoutine) -> Diction
     gone = [_owned(dictionary, name, statement.role, or_schema=True) for name in names]
     for routine in gone if statement.names[0].kind == "function" else ():
         _refuse_aggregate(routine, "Use DROP AGGREGATE to drop aggregate functions.")
-    return without_routines(dictionary, gone, cascade=statement.cascade)
+    return without_objects(dictionary, map(routine_ref, gone), cascade=statement.cascade)
 
 
 def comment_on_routine(dictionary: Dictionary, statement: ddl.CommentOnRoutine) -> Dictionary:

@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes import collation_changes
+from exdbsql.schema.changes.drops import without_objects
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.changes.publication_entries import with_members_moved
 from exdbsql.schema.changes.statistics_changes import check_statistics
@@ -14,6 +15,7 @@ from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey, database_key, initial_acl, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import value_of, with_entries
+from exdbsql.schema.model.refs import Ref
 from exdbsql.schema.model.schema_objects import PARTS, Collation, ExtendedStatistics
 from exdbsql.schema.types.collations import is_collation
 
@@ -92,19 +94,15 @@ def with_moved_objects(dictionary: Dictionary, schemas: Mapping[str, str]) -> Di
 
 
 def _drop(dictionary: Dictionary, statement: ddl.DropObject) -> Dictionary:
-    kind, access, made = statement.kind, dictionary.access, dictionary
+    kind, access, gone = statement.kind, dictionary.access, []
     for name in dict.fromkeys(statement.names):
         if statement.if_exists and value_of(dictionary, PARTS[kind], name) is None:
             continue
         key = object_key(dictionary, kind, name)
         if not access.owns(statement.role, schema_key(name)):
             access.require_owner(statement.role, key)
-        if kind == "collation":
-            made = collation_changes.without_users(made, name, cascade=statement.cascade)
-        elif kind == "publication":
-            made = with_members_moved(made, name, None)
-        made = made.changed(**with_entries(made, {(PARTS[kind], name): None, ("objects", key): None}))
-    return made
+        gone.append(Ref(kind, name))
+    return without_objects(dictionary, gone, cascade=statement.cascade)
 
 
 OBJECT_CHANGES: Final[dict[type[ddl.DdlStatement], Callable[[Dictionary, Any], Dictionary]]] = {

@@ -1,6 +1,6 @@
 """Checks new statistics objects, and makes them follow their tables."""
 
-from typing import Any, Final
+from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.binder import checked_definition
@@ -8,12 +8,10 @@ from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import is_temporary_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.collate_clauses import collate_clauses
-from exdbsql.schema.model.ddl_actions import DropColumn, RenameColumn
+from exdbsql.schema.model.ddl_actions import RenameColumn
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import check_expression, referenced_columns, with_renamed_columns
-from exdbsql.schema.model.parts import Entry, with_entries
+from exdbsql.schema.model.expressions import check_expression, with_renamed_columns
 from exdbsql.schema.model.references import code_references
 from exdbsql.schema.model.schema_objects import ExtendedStatistics
 from exdbsql.schema.model.stored_texts import StoredText
@@ -62,21 +60,12 @@ def check_statistics(dictionary: Dictionary, made: ExtendedStatistics, role: str
         )
 
 
-def with_current_statistics(before: Dictionary, made: Dictionary, statement: ddl.DdlStatement) -> Dictionary:
-    """`made`, whose statistics objects follow renamed columns. An object is dropped with its table or any of its columns."""
-    entries: dict[Entry, Any] = {}
-    for old, new in changed_tables(before, made) if made.statistics else ():
-        if old is None:
-            continue
-        is_target = isinstance(statement, ddl.AlterTable) and statement.name == old.name
-        actions = statement.actions if isinstance(statement, ddl.AlterTable) and is_target else ()
-        renames = {one.name: one.new_name for one in actions if isinstance(one, RenameColumn)}
-        kept = set(new.column_names if new else ()) - {one.name for one in actions if isinstance(one, DropColumn)}
-        for name in made.structure.keys(("columns", old.name), "statistics"):
+def with_current_statistics(made: Dictionary, statement: ddl.DdlStatement) -> Dictionary:
+    """`made`, whose statistics objects follow renamed columns."""
+    if made.statistics and isinstance(statement, ddl.AlterTable):
+        renames = {one.name: one.new_name for one in statement.actions if isinstance(one, RenameColumn)}
+        for name in made.structure.keys(("columns", statement.name), "statistics"):
             one = made.statistics[name]
-            keys = tuple(with_renamed_columns(key, renames) for key in one.keys)
-            if new is None or not all(kept.issuperset(referenced_columns(key)) for key in keys):
-                entries |= {("statistics", name): None, ("objects", ObjectKey("statistics", name)): None}
-            elif keys != one.keys:
-                entries["statistics", name] = one._replace(keys=keys)
-    return replace(made, **with_entries(made, entries)) if entries else made
+            if (keys := tuple(with_renamed_columns(key, renames) for key in one.keys)) != one.keys:
+                made = replace(made, statistics=made.statistics.set(name, one._replace(keys=keys)))
+    return made

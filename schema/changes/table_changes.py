@@ -3,16 +3,14 @@
 from collections.abc import Container
 
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
+from exdbsql.schema.changes.drops import without_relations
 from exdbsql.schema.changes.exclusion_changes import add_exclusion
-from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys, without_foreign_keys
+from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
 from exdbsql.schema.changes.type_rules import require_no_such_type, require_types
-from exdbsql.schema.changes.uses import dependency_lines, text_uses
 from exdbsql.schema.lexer.identifiers import combined_name, quote_name, quote_text
 from exdbsql.schema.model.ddl_statements import CreateTable, DropTable
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import in_use, undefined_relation, wrong_kind
-from exdbsql.schema.model.partition_references import keys_to_rows
-from exdbsql.schema.model.refs import Ref
+from exdbsql.schema.model.object_errors import undefined_relation, wrong_kind
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.sequences import SequenceOptions, made_sequence
 from exdbsql.schema.model.table import Sequence, Table
@@ -63,25 +61,11 @@ def with_own_sequence(
 
 
 def drop_tables(dictionary: Dictionary, stmt: DropTable) -> Dictionary:
-    """The dictionary without the tables, their indexes, and the sequences that their columns own."""
-    gone = {name for name in stmt.names if name in dictionary.tables}
+    """The dictionary without the tables."""
     for name in stmt.names:
-        if name not in gone:
+        if name not in dictionary.tables:
             _require_may_be_missing(dictionary, name, stmt.if_exists)
-    if not gone:
-        return dictionary
-    owned = {made.name for name in gone for made in dictionary.sequences_of(name)}
-    blocked = _references(dictionary, gone)
-    if not stmt.cascade:
-        _require_unused(dictionary, gone, blocked)
-    tables = dictionary.tables.without(gone).updated(
-        (child, without_foreign_keys(dictionary.tables[child], names)) for child, names in blocked.items()
-    )
-    return dictionary.changed(
-        tables=tables,
-        indexes=dictionary.indexes.without(index.name for name in gone for index in dictionary.indexes_of(name)),
-        sequences=dictionary.sequences.without(owned),
-    )
+    return without_relations(dictionary, stmt.names, cascade=stmt.cascade)
 
 
 def _require_may_be_missing(dictionary: Dictionary, name: str, if_exists: bool) -> None:
@@ -92,22 +76,3 @@ def _require_may_be_missing(dictionary: Dictionary, name: str, if_exists: bool) 
     if not if_exists:
         refuse_system_relation(name, "dropping")
         raise undefined_relation(name, dictionary.tables)
-
-
-def _references(dictionary: Dictionary, gone: set[str]) -> dict[str, list[str]]:
-    """By table that stays, the foreign keys that reference one that goes."""
-    found: dict[str, list[str]] = {}
-    for parent in sorted(gone):
-        for child, key in keys_to_rows(dictionary, parent):
-            if child.name not in gone and key.name not in found.get(child.name, ()):
-                found.setdefault(child.name, []).append(key.name)
-    return found
-
-
-def _require_unused(dictionary: Dictionary, gone: set[str], references: dict[str, list[str]]) -> None:
-    lines = [f"constraint {key} on table {child} depends on it" for child, keys in references.items() for key in keys]
-    if lines:
-        lines += dependency_lines(
-            dictionary, {f"table {one}": text_uses(dictionary, Ref("relation", one)) for one in sorted(gone)}
-        )
-        raise in_use(f"table {', '.join(sorted(gone))}", lines)

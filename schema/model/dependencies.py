@@ -1,4 +1,6 @@
-"""What each entry of a dictionary depends on, as the terms of its two lookups.
+"""What each entry of a dictionary may depend on, as the terms of its two lookups.
+
+The terms find candidates. :mod:`exdbsql.schema.bound.edges` has the exact dependencies.
 
 | Term | The entry depends on |
 |---|---|

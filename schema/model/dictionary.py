@@ -7,7 +7,7 @@ IDs are never reused: a table that is dropped and created again has a new ID.
 Versions share the storage of their unchanged entries, and two lookups find entries by what they depend on. A change
 therefore costs in proportion to the objects that it touches, provided that it iterates over no part.
 
-DDL is recursive: DROP SCHEMA drops tables, for example. So the code that applies, binds and prints definitions depends
+DDL is recursive: ALTER TABLE alters partitions, for example. So the code that applies, binds and prints definitions depends
 on this abstract class, and :mod:`exdbsql.engine.query.dictionary` completes it with that code. Write any further
 operation on a dictionary as a function in its own module.
 """

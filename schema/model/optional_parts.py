@@ -1,8 +1,8 @@
 """The optional parts of a dictionary: the kinds of entries that are written only if there are any.
 
 A new kind of object needs a `PersistentMap` field in `Dictionary`, and an item of the same name in `OPTIONAL_PARTS`.
-Snapshots, deltas and their preconditions, lookups, differences, renames, DROP SCHEMA, DROP DATABASE, temporary objects
-and the check that all members of a cluster know the part follow from that item.
+Snapshots, deltas and their preconditions, lookups, differences, renames, temporary objects and the check that all
+members of a cluster know the part follow from that item. DROP follows from its edges (schema/bound/edges.py).
 """
 
 from collections.abc import Callable, Iterable
@@ -11,7 +11,6 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.schema.model import publications
 from exdbsql.schema.model.access import ObjectKey, database_key, schema_key
-from exdbsql.schema.model.ddl_statements import DropObject
 from exdbsql.schema.model.oids import SeedKey, seed_term
 from exdbsql.schema.model.policies import row_security_from_wire, row_security_terms
 from exdbsql.schema.model.routine_wire import definitions_to_wire
@@ -32,8 +31,6 @@ class OptionalPart(NamedTuple):
         key: makes a key from its strings. A key is a string or a tuple of strings.
         guards: the objects on which a change of the entry with a key may have needed a right.
         moved: the key and the value after one of its terms has moved. None if other code updates the entry.
-        drop: the DDL statement that drops the entry with a key and a value, and what depends on it, for DROP SCHEMA.
-            None if the entry is merely removed, and never keeps a schema from being dropped.
         is_definition: whether the entries count when two dictionaries are compared.
         is_borrowed: whether DDL on temporary objects sees the permanent entries. Otherwise they have their own.
     """
@@ -45,7 +42,6 @@ class OptionalPart(NamedTuple):
     key: Callable[..., Any] = str
     guards: Callable[[Any], Iterable[ObjectKey]] = lambda key: ()
     moved: Callable[[Any, Any, NewName], tuple[Any, Any]] | None = None
-    drop: Callable[[Any, Any], Any] | None = None
     is_definition: bool = True
     is_borrowed: bool = False
 
@@ -64,7 +60,6 @@ OPTIONAL_PARTS: Final[dict[str, OptionalPart]] = {
         Collation._make,
         object_terms,
         guards=lambda name: (schema_key(name), ObjectKey("collation", name)),
-        drop=lambda name, _: DropObject("collation", (name,), cascade=True),
         is_borrowed=True,
     ),
     "statistics": OptionalPart(
@@ -74,7 +69,6 @@ OPTIONAL_PARTS: Final[dict[str, OptionalPart]] = {
         object_terms,
         guards=lambda name: (schema_key(name), ObjectKey("statistics", name)),
         moved=lambda name, one, new_name: (name, one._replace(table=new_name(one.table, "relation"))),
-        drop=lambda name, _: DropObject("statistics", (name,)),
     ),
     "policies": OptionalPart(
         "the row-level security of table",
@@ -89,7 +83,6 @@ OPTIONAL_PARTS: Final[dict[str, OptionalPart]] = {
         publications.publication_from_wire,
         publications.publication_terms,
         guards=lambda name: (database_key(name), ObjectKey("publication", name)),
-        drop=lambda name, _: DropObject("publication", (name,)),
     ),
     "published_tables": OptionalPart(
         "the publication of table",

@@ -12,9 +12,11 @@ class Ref(NamedTuple):
     """An object of one dictionary.
 
     Attributes:
-        kind: relation, type, schema, collation, routine, label or column. The field of a composite type is a column.
-        name: the stored name of the object, or of the relation or type that has it. A row type is its relation.
-        member: the name of a column or label, or the signature of a routine.
+        kind: relation, type, routine, schema, extension, collation, statistics or publication. The members of these are
+            column, label, default, constraint, rule (the query of a view), trigger, policy, published_tables and
+            published_schemas. The field of a composite type is a column.
+        name: the stored name of the object, or of the one that has it. A row type is its relation, except in an edge.
+        member: the name of a member, the signature of a routine, or ``[]`` for an array type.
     """
 
     kind: str

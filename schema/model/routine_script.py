@@ -25,23 +25,27 @@ from exdbsql.schema.types.range_types import RangeType
 
 
 class Item(NamedTuple):
-    """The statements that create an entry. With an empty `part`, they only need all earlier items."""
+    """The statements that create an entry. With an empty `part`, they only need all earlier items.
+
+    An item of a routine creates only the `overloads`.
+    """
 
     sql: str
     part: str = ""
     name: str = ""
+    overloads: tuple[Routine, ...] = ()
 
 
-def with_routines_sql(dictionary: Dictionary, items: list[Item]) -> list[str]:
+def with_routines_sql(dictionary: Dictionary, items: list[Item]) -> list[Item]:
     """The statements of the items and of the routines, in an order in which a session accepts them."""
     if not dictionary.routines:
-        return [item.sql for item in items]
+        return items
     routines = sorted(
         (one for group in dictionary.routines.values() for one in group if not one.is_constructor),
         key=lambda one: one.key.name,
     )
     early = [_without_cycle(dictionary, one) for one in routines]
-    everything = [Item(f"{create_routine_sql(one)};", "routines", one.name) for one in early] + items
+    everything = [Item(f"{create_routine_sql(one)};", "routines", one.name, (one,)) for one in early] + items
     places: dict[tuple[bool, str], list[int]] = {}
     for at, item in enumerate(everything):
         places.setdefault((item.part == "routines", item.name), []).append(at)
@@ -61,10 +65,10 @@ def with_routines_sql(dictionary: Dictionary, items: list[Item]) -> list[str]:
         indexes = [("indexes", one.name) for one in dictionary.indexes_of(item.name)]
         terms = [term for entry in ((item.part, item.name), *indexes) for term in dictionary.terms_of(*entry)]
         needs.append({one for one in needed(terms) if one < at} if item.part else set(range(len(early), at)))
-    script = [everything[at].sql for at in _in_order(needs, len(early))]
+    script = [everything[at] for at in in_order(needs, len(early))]
     pairs = zip(routines, early, strict=True)
-    script += [f"{create_routine_sql(one, or_replace=True)};" for one, first in pairs if one is not first]
-    return script + [f"{sql};" for one in routines for sql in routine_comment_sql(one)]
+    script += [Item(f"{create_routine_sql(one, or_replace=True)};") for one, first in pairs if one is not first]
+    return script + [Item(f"{sql};") for one in routines for sql in routine_comment_sql(one)]
 
 
 def _terms(routine: Routine) -> list[Term]:
@@ -80,7 +84,7 @@ def _without_cycle(dictionary: Dictionary, routine: Routine) -> Routine:
     return replace(routine, body="", body_form="string") if is_dependent else routine
 
 
-def _in_order(needs: list[set[int]], routines: int) -> Iterator[int]:
+def in_order(needs: list[set[int]], routines: int) -> Iterator[int]:
     """Each position after those that it needs. A call needs all overloads, so one that is no routine breaks a cycle."""
     waiting = dict(enumerate(needs))
     while waiting:

@@ -3,9 +3,11 @@
 The order is databases, schemas, extensions, types, sequences, tables with their indexes, sequence owners, views, triggers and
 comments. A table follows the tables that it references. Foreign keys that close a cycle are added at the end.
 :mod:`exdbsql.schema.model.routine_script` places the routines.
+
+Nodes and data directories of all releases compare the digest of this script, so its order cannot change.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 
 from exdbsql.schema.lexer.identifiers import quote_name
@@ -35,7 +37,9 @@ from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
 
 
-def dictionary_sql(dictionary: Dictionary, *, with_triggers: bool = True) -> list[str]:
+def dictionary_sql(
+    dictionary: Dictionary, *, with_triggers: bool = True, reordered: Callable[[list[Item]], list[Item]] = list
+) -> list[str]:
     """The statements of the script; one text may hold several that belong together."""
     identities = {
         s.name: s
@@ -57,14 +61,15 @@ def dictionary_sql(dictionary: Dictionary, *, with_triggers: bool = True) -> lis
     items += [Item(f"{add_foreign_key_sql(dictionary.tables[name], key)};") for name, key in later]
     items += [Item(f"{sequence_owner_sql(made)};") for made in free if made.owned_by is not None]
     materialized = {name: View(name, t.query) for name, t in dictionary.tables.items() if t.query is not None}
-    for view in views_in_order({**dictionary.views, **materialized}):
+    for view in _views_in_order({**dictionary.views, **materialized}):
         if view.name in materialized:
             sql = create_table_sql(dictionary.tables[view.name], dictionary.indexes_of(view.name))
             items.append(Item(sql, "tables", view.name))
         else:
             items.append(Item(f"{create_view_sql(view)};", "views", view.name))
     script = _namespaces_sql(dictionary) + list(map(object_sql, sorted(dictionary.collations.values())))
-    script += with_routines_sql(dictionary, items) + list(map(object_sql, sorted(dictionary.statistics.values())))
+    script += [item.sql for item in reordered(with_routines_sql(dictionary, items))]
+    script += list(map(object_sql, sorted(dictionary.statistics.values())))
     script += [sql for table in deepest_first(dictionary, ordered) for sql in attachment_sql(table)]
     script += triggers_sql(dictionary) if with_triggers else ()
     script += publications_sql(dictionary) if with_triggers and dictionary.publications else ()
@@ -128,7 +133,7 @@ def _missing_parents(table: Table, waiting: Mapping[str, Table]) -> set[str]:
     return {key.parent for key in table.foreign_keys if key.parent in waiting and key.parent != table.name}
 
 
-def views_in_order(views: Mapping[str, View]) -> list[View]:
+def _views_in_order(views: Mapping[str, View]) -> list[View]:
     """Views after those that they read, else by name."""
     waiting = dict(sorted(views.items()))
     ordered = []

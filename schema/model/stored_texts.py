@@ -1,7 +1,7 @@
 """A uniform view of the SQL text in the entries of a dictionary, and of the names in that text.
 
 A new kind of definition needs a place here and in schema/bound/new_texts.py, a scope in engine/query/bound/binding.py,
-a description in schema/changes/uses.py, and a removal in schema/changes/routine_drops.py.
+and a holder in schema/bound/refs.py.
 """
 
 from collections.abc import Callable, Iterator

@@ -1,33 +1,95 @@
-"""How CASCADE dropped the uses of types and sequences at level 1. A replay must reach the version of its writer."""
+"""What DROP knew and did at level 1. A replay must reach the version of its writer."""
 
 from collections.abc import Callable, Collection
 
 from exdbsql.engine.compat.level import LEVEL_1
-from exdbsql.schema.changes.alter_changes import drop_column, with_table
-from exdbsql.schema.changes.composite_changes import without_columns_of
-from exdbsql.schema.changes.namespace_changes import without_schemas
-from exdbsql.schema.changes.object_changes import drop_sequences
+from exdbsql.schema.bound.changes import changes_of
+from exdbsql.schema.bound.edges import Edge
+from exdbsql.schema.bound.refs import whole_of
+from exdbsql.schema.changes.alter_changes import alter_table
+from exdbsql.schema.changes.alter_rules import with_table
+from exdbsql.schema.changes.apply import direct_effect
+from exdbsql.schema.changes.dependents import without_lost
+from exdbsql.schema.changes.drops import Cascade, removed, without_owned
 from exdbsql.schema.changes.ownership import members_of
 from exdbsql.schema.changes.type_rules import tables_with_type
-from exdbsql.schema.model.ddl_statements import DropSequence
+from exdbsql.schema.changes.uses import Uses, counts
+from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.references import referenced_relations, referenced_types
+from exdbsql.schema.model.refs import Changes, Ref
 from exdbsql.schema.model.table import Column
 from exdbsql.schema.structures.copies import replace
 
 
-@LEVEL_1.replaces(without_columns_of)
-def _without_uses_of_type(current: Callable[..., Dictionary], dictionary: Dictionary, name: str) -> Dictionary:
+@LEVEL_1.replaces(counts)
+def _was_known(_: Callable[..., bool], dictionary: Dictionary, edge: Edge) -> bool:
+    """A text depended only on its types, on the relations that a query reads, and on the sequences of a default."""
+    text, used = edge.text, whole_of(dictionary, edge.used)
+    if text is None:
+        return True
+    if edge.used.kind == "column" and edge.used.name in dictionary.relation_names():
+        return False
+    if used.kind != "relation":
+        return used.kind != "schema"
+    if used.name in dictionary.sequences:
+        return text.place == "default"
+    return text.place == "query" and used.name in read_relations(text.text)
+
+
+@LEVEL_1.replaces(direct_effect)
+def _direct_effect(
+    current: Callable[..., Dictionary], dictionary: Dictionary, statement: ddl.DdlStatement
+) -> Dictionary:
+    match statement:
+        case ddl.DropType(names, cascade=True):
+            for name in filter(dictionary.types.__contains__, names):
+                dictionary = _without_uses_of_type(dictionary, name)
+        case ddl.DropSequence(names, cascade=True):
+            dictionary = _without_defaults_from(dictionary, {name for name in names if name in dictionary.sequences})
+        case ddl.DropIndex(names):  # Each dropped foreign key took a version.
+            made = current(dictionary, statement)
+            tables = {dictionary.indexes[name].table for name in names if name in dictionary.indexes}
+            lost = sum(len(dictionary.referencing(one)) - len(made.referencing(one)) for one in tables)
+            return replace(made, version=made.version + lost) if lost else made
+        case ddl.AlterTable() if type(statement) is ddl.AlterTable:
+            return _alter_table(dictionary, statement)
+    return current(dictionary, statement)
+
+
+def _alter_table(before: Dictionary, statement: ddl.AlterTable) -> Dictionary:
+    """No text kept a column, or the sequence that went with it."""
+    if (made := alter_table(before, statement)) is before:
+        return made
+    changes = changes_of(before, made, statement)
+    owners = {ref: one.owned_by for ref in changes.dropped if (one := before.sequences.get(ref.name)) and one.owned_by}
+    lost = {ref for ref, (table, column) in owners.items() if made.tables[table].has_column(column)}
+    return without_lost(before, made, Changes(dropped=lost, cascades=changes.cascades))
+
+
+def _drop_column(dictionary: Dictionary, table: str, name: str) -> Dictionary:
+    """Each dropped column took a version, and so did each foreign key that lost its unique key."""
+    target, uses = Ref("column", table, name), Uses(dictionary, binds=False)
+    gone = Cascade(uses, [target], lambda edge: edge.text is None).gone
+    edges = (edge for one in gone if one.kind == "relation" for edge in uses.of(one))
+    keys = {edge.user for edge in edges if edge.text is None and edge.user in gone}
+    version = dictionary.version + len(keys) + sum(one.kind == "column" for one in gone)
+    return replace(removed(dictionary, gone), version=version)
+
+
+def _without_uses_of_type(dictionary: Dictionary, name: str) -> Dictionary:
     dictionary = dictionary.changed()
     for table in map(dictionary.table, tables_with_type(dictionary, name)):
         if table.is_in_partition_tree:  # Only a start-up schema has one.
             continue
         for column in table.columns:
             if dictionary.table(table.name).has_column(column.name) and _is_of_type(column, name):
-                dictionary = drop_column(dictionary, table.name, column.name)
+                dictionary = _drop_column(dictionary, table.name, column.name)
         dictionary = _without_expressions_of(dictionary, table.name, name)
-    return current(dictionary, name)
+    return dictionary
 
 
 def _is_of_type(column: Column, name: str) -> bool:
@@ -48,16 +110,24 @@ def _without_expressions_of(dictionary: Dictionary, table_name: str, name: str) 
     return dictionary if made == table else with_table(dictionary, made)
 
 
-@LEVEL_1.replaces(drop_sequences)
-def _drop_sequences(current: Callable[..., Dictionary], dictionary: Dictionary, statement: DropSequence) -> Dictionary:
-    gone = {name for name in statement.names if name in dictionary.sequences and statement.cascade}
-    return current(_without_defaults_from(dictionary, gone), statement)
+@LEVEL_1.replaces(without_owned)
+def _without_owned(
+    current: Callable[..., Dictionary], dictionary: Dictionary, owned: Collection[ObjectKey], *, cascade: bool
+) -> Dictionary:
+    made = _kind_by_kind(dictionary, owned, cascade=cascade, of_types=False)
+    schemas = [key for key in owned if key.kind == "schema"]
+    members = members_of(made, (key.name for key in schemas)) if cascade else []
+    made = _without_defaults_from(made, {key.name for key in members if key.kind == "sequence"})
+    return current(_kind_by_kind(made, members, cascade=True, of_types=True), schemas, cascade=cascade)
 
 
-@LEVEL_1.replaces(without_schemas)
-def _without_schemas(current: Callable[..., Dictionary], dictionary: Dictionary, gone: Collection[str]) -> Dictionary:
-    sequences = {key.name for key in members_of(dictionary, gone) if key.kind == "sequence"}
-    return current(_without_defaults_from(dictionary, sequences), gone)
+def _kind_by_kind(dictionary: Dictionary, keys: Collection[ObjectKey], *, cascade: bool, of_types: bool) -> Dictionary:
+    """Drop some objects with one statement for each kind. `of_types` is the CASCADE of DROP TYPE."""
+    materialized = tuple(key.name for key in keys if key.kind == "table" and dictionary.tables[key.name].query)
+    made = dictionary.with_ddl(ddl.DropMaterializedView(materialized, True, cascade))
+    for kind, drop in (("view", ddl.DropView), ("table", ddl.DropTable), ("sequence", ddl.DropSequence)):
+        made = made.with_ddl(drop(tuple(key.name for key in keys if key.kind == kind), True, cascade))
+    return made.with_ddl(ddl.DropType(tuple(key.name for key in keys if key.kind == "type"), True, of_types))
 
 
 def _without_defaults_from(dictionary: Dictionary, sequences: set[str]) -> Dictionary:

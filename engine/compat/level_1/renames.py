@@ -10,15 +10,13 @@ from exdbsql.engine.query.bound.printer import printed_text
 from exdbsql.schema.bound.changes import changes_of
 from exdbsql.schema.changes.dependents import (
     candidates,
-    dropped_uses,
     kept_texts,
     place_of,
     with_changes_followed,
     with_dependents,
     with_new_texts,
-    without_lost,
 )
-from exdbsql.schema.changes.uses import Use, entries_with
+from exdbsql.schema.changes.uses import entries_with
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text, split_identifiers
 from exdbsql.schema.lexer.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.model.canonical import KEYWORDS, canonical_tokens
@@ -26,7 +24,7 @@ from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.queries import mentioned_names, parse_stored_query, read_relations
 from exdbsql.schema.model.references import replaced
-from exdbsql.schema.model.refs import Changes, Ref
+from exdbsql.schema.model.refs import Changes
 from exdbsql.schema.model.stored_texts import StoredText, texts_of
 
 _TYPES_BEFORE_STRINGS: Final = frozenset(["date", "time", "timestamp", "interval", "timestamptz"])
@@ -35,11 +33,6 @@ _TYPES_BEFORE_STRINGS: Final = frozenset(["date", "time", "timestamp", "interval
 @LEVEL_1.replaces(with_dependents)
 def _with_dependents(_: AnyFunction, before: Dictionary, made: Dictionary, statement: DdlStatement) -> Dictionary:
     changes, version = changes_of(before, made, statement), made.version
-    uses = {
-        ref: [use for use in found if _was_known(before, made, ref, use)]
-        for ref, found in dropped_uses(before, made, changes).items()
-    }
-    made = without_lost(before, made, changes, uses)
     for ref in (*changes.renamed, *changes.retyped, *changes.dropped):
         for part, _key, reader in entries_with(made, ("columns", ref.name)):
             if part in ("tables", "views") and reader.query and ref.name in read_relations(reader.query):
@@ -59,14 +52,6 @@ def _with_moved_names(_: AnyFunction, before: Dictionary, made: Dictionary, chan
     texts = kept_texts(before, made, changes, candidates(before, changes))
     bound = {place: BoundDefinition(found[0], before) for place, found in texts.items()}
     return with_new_texts(made, {place: printed_text(one, changes, made, False) for place, one in bound.items()})
-
-
-def _was_known(before: Dictionary, made: Dictionary, ref: Ref, use: Use) -> bool:
-    """A constant was a dependency only in a default, and only on a sequence that does not go with one column."""
-    if (sequence := before.sequences.get(ref.name)) is not None:
-        table, column = sequence.owned_by or ("", "")
-        return use.place == "default" and (table not in made.tables or made.tables[table].has_column(column))
-    return ref.kind == "type" or (use.place == "query" and ref.name in read_relations(use.owner.query))
 
 
 def _with_renamed_constants(dictionary: Dictionary, name: str, new_name: str, *, is_type: bool) -> Dictionary:

@@ -97,7 +97,7 @@ def descriptions_in(source: CatalogSource, catalog: str, name_of: NameOf) -> Map
                 for schema, entries in source.entries
                 for oid, one in entries.signatures.items()
                 if one.kind is RoutineKind.OPERATOR
-            } | {source.oid_of.routine(one): one.description for one in source.operators}
+            } | {oid: f"operator {name_of('regoperator', oid)}" for oid in map(source.oid_of.routine, source.operators)}
         case "pg_cast":
             casts = (pair for _, entries in source.entries for pair in entries.numbered_casts)
             return {oid: f"cast from {shown(one.source.name)} to {shown(one.target.name)}" for oid, one in casts}

@@ -15,10 +15,11 @@ from exdbsql.engine.query.binder.changes.triggers import bound_condition
 from exdbsql.engine.query.definitions.code_privileges import expression_requirements
 from exdbsql.engine.query.definitions.expression_checks import check_defaults
 from exdbsql.engine.routines.compiler import validate_routine
+from exdbsql.schema.changes.drops import Cascade
 from exdbsql.schema.changes.policy_entries import find_policy
 from exdbsql.schema.changes.routine_entries import current
 from exdbsql.schema.changes.routine_rules import completed
-from exdbsql.schema.changes.uses import all_uses, described
+from exdbsql.schema.changes.uses import Uses, described
 from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.lexer.identifiers import split_identifiers
 from exdbsql.schema.lexer.stored_names import (
@@ -42,6 +43,7 @@ from exdbsql.schema.model.ddl_statements import (
     SettingChange,
 )
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.refs import routine_ref
 from exdbsql.schema.model.routine_lookup import matching, missing_type, written_name
 from exdbsql.schema.model.routine_types import shown_type, user_type_name
 from exdbsql.schema.model.routines import RoutineName
@@ -151,8 +153,8 @@ def routine_notices(statement: DdlStatement, before: Dictionary) -> Iterator[Not
         return
     yield from (_skipped(_absent(before, name)) for name in statement.names if not matching(before, name))
     gone = [one for name in statement.names for one in matching(before, name)] if statement.cascade else []
-    uses = dict.fromkeys(described(before, use) for use in all_uses(before, gone) if use.owner not in gone)
-    lines = [without_prefixes(f"drop cascades to {use}") for use in uses]
+    dependents = Cascade(Uses(before), map(routine_ref, gone)).dependents
+    lines = [without_prefixes(f"drop cascades to {described(before, one)}") for one in dependents]
     if len(lines) > 1:
         yield Notice(f"NOTICE: drop cascades to {len(lines)} other objects", detail="\n".join(lines))
     elif lines:

@@ -12,6 +12,7 @@ from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_actions import DropConstraint
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.object_errors import required_by
 from exdbsql.schema.model.partition_members import index_subtree_of, row_triggers, table_of_index
 from exdbsql.schema.model.partition_tree import original_of, subtree_of
 from exdbsql.schema.structures.copies import replace
@@ -26,10 +27,6 @@ def steps_of(dictionary: Dictionary, statement: ddl.DdlStatement) -> Steps:
             create_partition(steps, statement)
         case ddl.AlterTable():
             alter_tree(steps, statement)
-        case ddl.DropTable(names):
-            tables = filter(None, map(dictionary.tables.get, names))
-            below = (one.name for table in tables for one in subtree_of(dictionary, table)[1:])
-            steps.run(replace(statement, names=(*names, *below), role=SUPERUSER))
         case ddl.CreateIndex():
             _create_index(steps, statement)
         case ddl.AttachIndex():
@@ -101,8 +98,4 @@ def _change_trigger(steps: Steps, statement: ddl.AlterTrigger | ddl.DropTrigger)
 
 
 def _required(copy: str, original: str) -> ProgrammingError:
-    return ProgrammingError(
-        f"cannot drop {copy} because {original} requires it",
-        sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
-        hint=f"You can drop {original} instead.",
-    )
+    return required_by(copy, original, f"You can drop {original} instead.")

@@ -10,10 +10,10 @@ import pytest
 import exdbsql
 from exdbsql.api import load_dictionary
 from exdbsql.engine.query.dictionary import Dictionary
+from exdbsql.schema.bound.dump_script import DumpScript
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.lexer.statements import split_statements
-from exdbsql.schema.model.dump_script import DumpScript
 
 from ..durable import opened, state_after_crash, state_of
 

@@ -121,7 +121,7 @@ def test_an_index_may_be_called_like_a_type() -> None:
         ("create table mood (a int)", "42710", 'type "mood" already exists'),
         ("drop type moood", "42704", 'did you mean "mood"'),
         ("drop type mood", "2BP01", "column a of table t depends on type mood\ncolumn b of table t"),
-        ("drop type if exists mood", "2BP01", "constraint t_a_check on table t depends on type mood"),
+        ("drop type if exists mood", "2BP01", "column b of table t depends on type mood[]"),
         ('drop type "Empty"', "2BP01", "column c of table t"),
     ],
 )

@@ -5,8 +5,11 @@ Unlike :mod:`exdbsql.schema.model.script`, the text has ordinary names, and incl
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
+from exdbsql.schema.bound.edges import NORMAL, edges_of
+from exdbsql.schema.bound.refs import whole_of
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, split_name
 from exdbsql.schema.model.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Access, Grant, ObjectKey, initial_acl
@@ -14,13 +17,14 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.extensions import create_extension_sql
 from exdbsql.schema.model.large_objects import PAGE_BYTES, LargeObject
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
+from exdbsql.schema.model.parts import value_of
 from exdbsql.schema.model.printer import add_foreign_key_sql, check_sql
 from exdbsql.schema.model.publication_printer import publications_sql
 from exdbsql.schema.model.routine_printer import routine_name_sql
-from exdbsql.schema.model.routine_script import triggers_sql
-from exdbsql.schema.model.script import deepest_first, dictionary_sql, tables_in_order, views_in_order
+from exdbsql.schema.model.routine_script import Item, in_order, triggers_sql
+from exdbsql.schema.model.script import deepest_first, dictionary_sql, tables_in_order
 from exdbsql.schema.model.search_path import Names, SearchPath
-from exdbsql.schema.model.table import CommentKey, Table, TableKind, View
+from exdbsql.schema.model.table import CommentKey, Table, TableKind
 from exdbsql.schema.structures.persistent_map import PersistentMap
 from exdbsql.schema.types.domain_types import Domain
 
@@ -68,10 +72,9 @@ class DumpScript:
             if isinstance(made, Domain)
         }
         tables = own.tables.updated((table.name, table) for table in self.tables)
-        yield from map(
-            self.names.shown_sql,
-            dictionary_sql(replace(own, tables=tables, types=own.types.updated(types)), with_triggers=False),
-        )
+        created = replace(own, tables=tables, types=own.types.updated(types))
+        script = dictionary_sql(created, with_triggers=False, reordered=partial(self._in_dependency_order, created))
+        yield from map(self.names.shown_sql, script)
         yield "COMMIT;"
 
     def after_rows(self, upcoming: Mapping[int, int]) -> Iterator[str]:
@@ -87,10 +90,25 @@ class DumpScript:
             if key.kind != "DATABASE" and split_name(key.name)[0] == self._database:
                 yield f"COMMENT ON {self._commented(key)} IS {quote_text(text)};"
         yield from self._privileges()  # a refresh must run with the privileges of the view's owner
-        materialized = {name: View(name, table.query) for name, table in own.tables.items() if table.query is not None}
-        for view in views_in_order({**own.views, **materialized}):
-            if view.name in materialized and own.tables[view.name].is_populated:
-                yield f"REFRESH MATERIALIZED VIEW {shown(view.name)};"
+        items = [Item("", "routines", name, (one,)) for name, group in own.routines.items() for one in group]
+        items += [Item("", "views", name) for name in own.views]
+        materialized = [Item("", "tables", name) for name, one in sorted(own.tables.items()) if one.query]
+        for item in self._in_dependency_order(own, items + materialized) if materialized else ():
+            if item.part == "tables" and own.tables[item.name].is_populated:
+                yield f"REFRESH MATERIALIZED VIEW {shown(item.name)};"
+
+    def _in_dependency_order(self, created: Dictionary, items: list[Item]) -> list[Item]:
+        """Each item after those that create what it uses. In a cycle, the given order decides."""
+        known = self.names.dictionary
+        edges = [[edge for entry in _entries(created, one) for edge in edges_of(known, *entry)] for one in items]
+        places = {edge.user: at for at, own in enumerate(edges) for edge in own}
+        needs = [
+            {places.get(whole_of(known, one.used), at) for one in own if one.kind == NORMAL} - {at}
+            if own
+            else set(range(at))
+            for at, own in enumerate(edges)
+        ]
+        return [items[at] for at in in_order(needs, 0)]
 
     def _remaining_constraints(self) -> Iterator[str]:
         for declared in deepest_first(self._dictionary, self.tables):
@@ -158,6 +176,17 @@ class DumpScript:
         yield from _changes(
             f"{_KINDS_IN_GRANT.get(kind, kind)} {name.replace('(*)', '()') if routine else name}", initial, grants
         )
+
+
+def _entries(dictionary: Dictionary, item: Item) -> Iterator[tuple[str, str, Any]]:
+    """The part, key and value of the entries that an item creates."""
+    if item.part:
+        yield item.part, item.name, item.overloads or value_of(dictionary, item.part, item.name)
+    if item.part == "tables":
+        yield from (("indexes", one.name, one) for one in dictionary.indexes_of(item.name))
+        for one in dictionary.sequences_of(item.name):
+            if one.owned_by and dictionary.tables[item.name].column(one.owned_by[1]).identity:
+                yield "sequences", one.name, one
 
 
 def large_object_script(
