@@ -12,6 +12,8 @@ from exdbsql.schema.threads.preemption import give_way
 
 BUSY_S: Final = 0.5
 """The database counts as busy for this long after a commit."""
+LONGEST_PAUSE_S: Final = 0.02
+"""A longer step is followed by a longer pause. Otherwise each part of a commit would wait for another whole step."""
 
 
 class Versioned(Protocol):
@@ -34,6 +36,6 @@ class Pacing:
         give_way()
         if self._database.head != self._head:
             self._head, self._busy_until = self._database.head, monotonic() + BUSY_S
-        if monotonic() < self._busy_until and thread_time() - self._resumed >= SLICE_S:
-            sleep(SLICE_S)
+        if monotonic() < self._busy_until and (worked_s := thread_time() - self._resumed) >= SLICE_S:
+            sleep(min(max(SLICE_S, worked_s / 2), LONGEST_PAUSE_S))
             self._resumed = thread_time()

@@ -28,7 +28,7 @@ from exdbsql.engine.ddl.reference_checks import check_references, may_remove_par
 from exdbsql.engine.ddl.rehearsal import completing, verify_index_keys
 from exdbsql.engine.ddl.resolution import catch_up, resolve
 from exdbsql.engine.ddl.schema_change import prepare_schema_change
-from exdbsql.engine.ddl.stores import has_new_index_keys
+from exdbsql.engine.ddl.stores import as_unlogged, has_new_index_keys
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.commit_dots import StoreDots, new_dots
@@ -125,7 +125,7 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
         )
         _check_rows(database, schema_change, placed, transaction, transaction)
         database.check_rewrite(schema_change.dropped, schema_change.added, placed)
-        dots = new_dots(database.origin, placed, database.clock_us(), database.has_level_4)
+        dots = new_dots(database.origin, placed, database.clock_us(), database.has_level_4, schema_change.added)
         redo, version = database.redo, -1
         is_written, builds = redo is None, transaction.builds
         role = transaction.given_values.session_user
@@ -321,7 +321,8 @@ def apply_with_ddl(
         None if it committed; else the error, the same on every node.
     """
     try:
-        schema_change, rows, rekeyed = _certified(database, position, resolved, write_set)
+        local = [] if prepared is None else prepared.local_changes
+        schema_change, rows, rekeyed = _certified(database, position, resolved, write_set, local)
     except DiskError:
         raise
     except Error as error:
@@ -346,11 +347,11 @@ def apply_with_ddl(
 
 
 def _certified(
-    database: EngineState, position: int, resolved: ResolvedDdl, write_set: WriteSet
+    database: EngineState, position: int, resolved: ResolvedDdl, write_set: WriteSet, local: Changes
 ) -> tuple[SchemaChange, WriteSet, list[int]]:
     """The prepared change, the rows under their final table ids, and the ids of the tables with new index keys.
 
-    Raises the error that aborts the entry.
+    Raises the error that aborts the entry. The origin's `local` writes do not affect it.
     """
     if resolved.is_seed and database.applied_position:
         raise definitions_conflict()
@@ -375,7 +376,8 @@ def _certified(
         return False
 
     with completing(database.rehearsals.pop(resolved.rehearsal, None)) as builder:
-        written = {one.table_id: one.rows for one in write_set.tables}
+        written = {store.definition.id: as_unlogged(writes) for store, writes in local}
+        written |= {one.table_id: one.rows for one in write_set.tables}
         schema_change = prepare_schema_change(database, resolved, written, builder=builder, verifies=verifies)
     has_roles = any(write.part in ("roles", "admissions") for write in resolved.delta.writes)
     if has_roles and not is_sealed(schema_change.made.access):

@@ -10,7 +10,7 @@ from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.ddl.definitions import SchemaChange
 from exdbsql.engine.ddl.reference_checks import early_reference_checks
 from exdbsql.engine.ddl.resolution import resolve
-from exdbsql.engine.ddl.stores import altered_store, has_new_index_keys, indexes_for, new_store
+from exdbsql.engine.ddl.stores import altered_store, as_unlogged, has_new_index_keys, indexes_for, new_store
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.staged_batch import Target, stage, stage_in_memory
@@ -308,6 +308,8 @@ def _alter_tables(
             if not change.is_emptied:
                 finish_conversion(database, old)
             keys = written.get(table.id, ())
+            if database.in_cluster and table.kind is not REPLICATED:
+                keys = as_unlogged(keys)
             store, indexes = altered_store(database, old, dictionary, table, made, change, keys, builder, verifies)
             stores[table.id], tables.indexes[store] = store, indexes
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
-from typing import Protocol, cast
+from typing import Final, Protocol, cast
 
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl.inherited_indexes import Inherited, inherited_indexes
@@ -16,6 +16,7 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.inverted_index import with_companions
+from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.rebuilds import (
     build_index,
@@ -35,6 +36,18 @@ from exdbsql.schema.types.codec import pack
 
 Verifies = Callable[[StoredTable, Dictionary, TableChange], bool]
 """Given a table, the new dictionary and the table's change: whether rows must fit its functional indexes."""
+
+
+_SPILLED_LOCALLY: Final[Writes] = {}
+
+
+def as_unlogged(writes: Collection[Key]) -> Writes:
+    """Return what `altered_store` gets for node-local writes in a cluster.
+
+    An entry applies with or without them, so the new table keeps their old rows. If they have spilled, it must be able
+    to take their staged batch.
+    """
+    return _SPILLED_LOCALLY if isinstance(writes, SpilledWrites) else {}
 
 
 def has_new_index_keys(old: StoredTable, made: Dictionary, change: TableChange) -> bool:
@@ -87,8 +100,8 @@ def altered_store(
     rows_differ = database.in_cluster and table.kind is not REPLICATED  # R2: other nodes have other rows
     may_fail = not rows_differ and verifies(old, made, change)
     mapping = RowMapping.unchanged(table) if change.is_kept else change.mapping
-    is_spilled = isinstance(written, SpilledWrites)  # An inheritance would list the keys.
-    may_inherit = not change.has_new_keys and old.count() > 0 and (change.is_kept or not is_spilled)
+    is_spilled = isinstance(written, SpilledWrites) or written is _SPILLED_LOCALLY
+    may_inherit = not change.has_new_keys and old.count() > 0
     inherited = inherited_indexes(old, before, table, made, mapping) if mapping and may_inherit else None
     if change.is_kept:
         renamed = _renamed_indexes(old, table, made, inherited or {})
@@ -104,7 +117,7 @@ def altered_store(
     known: dict[str, Index] = {}
     if mapping is None:
         builder = Builder()
-    elif inherited is None:
+    elif inherited is None or (is_spilled and not _takes_batch(store, old, mapping, inherited, len(written))):
         _fill(store, old, mapping, without, change.has_new_keys, builder)
     else:
         known = _inherit(store, old, made, mapping, without, inherited, builder)
@@ -112,6 +125,16 @@ def altered_store(
     if mapping is None and table == old.definition and not change.has_new_keys:
         store.follow(old)
     return store, store.indexes
+
+
+def _takes_batch(store: StoredTable, old: StoredTable, mapping: RowMapping, inherited: Inherited, count: int) -> bool:
+    """Whether a replacement should inherit all rows, and let `count` spilled writes overwrite some of them.
+
+    The overwritten rows must fit its types, as they do if it has a `former`. A copy is faster if few rows remain.
+    The dots of counters depend on the overwritten rows, which a commit would not see here but its replay would.
+    """
+    is_instant = mapping.projection(old.definition) is not None and all(inherited.values()) and store.former is not None
+    return is_instant and old.is_on_disk and 2 * count < old.count() and not store.definition.counters
 
 
 def _renamed_indexes(old: StoredTable, table: Table, made: Dictionary, inherited: Inherited) -> dict[str, Index]:

@@ -17,6 +17,7 @@ from typing import Any, Final, NamedTuple, TypeGuard, cast
 
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
+from exdbsql.engine.disk.masked_space import MaskedSpace
 from exdbsql.engine.disk.rocks import BATCH_BYTES
 from exdbsql.engine.disk.sorted_files import SortedFiles
 from exdbsql.engine.mvcc.base.versions import Row
@@ -24,7 +25,7 @@ from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.disk.builds import DiskIndexBuild
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store
-from exdbsql.engine.mvcc.encoding.layouts import FIRST_TAG
+from exdbsql.engine.mvcc.encoding.layouts import FIRST_TAG, Columns
 from exdbsql.engine.mvcc.memory.staged_rows import StagedRows, apply_in_memory
 from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.spill.memory_spaces import MEMORY
@@ -57,18 +58,14 @@ def stage(targets: Sequence[Target], built: Mapping[Index, Build]) -> Steps[None
     new = {index: build.space for index, build in built.items() if isinstance(build, DiskIndexBuild)}
     batches: dict[StagedBatch, SpilledWrites] = {}
     for table, writes, indexes in targets:
+        writes.list_keys()
         if _hands_over(table, writes):
             for index in indexes:
                 yield from writes.build_entries(index)
         elif isinstance(store := table.storage, DiskStore):
             spaces = {one: space for one in indexes if (space := new.get(one) or store._contents.spaces.get(one))}
             batch = _fitting(writes, StagedBatch(store._contents, spaces))
-            try:
-                yield from batch.compare(store, writes)
-            except KeyError:  # The successor of an altered table writes rows of a new layout to the same key space.
-                if not table.dropped:
-                    raise
-                return
+            yield from batch.compare(store, writes)
             batches[batch], writes.staged = writes, batch
     is_large = sum(map(len, batches.values())) > FEW_ROWS or sum(one.size for one in batches.values()) > BATCH_BYTES
     if is_large and _files_of(batches) is None:
@@ -228,20 +225,22 @@ class StagedBatch:
             return
         columns = frozenset(chain.from_iterable(one.inputs for one in self._entries.values()))
         for stored_keys, datas in writes.rows.batches(count=store.batch_rows()):
-            self._updated += self._compare(stored_keys, writes.decode(datas, columns), columns)
+            self._updated += self._compare(store._contents, stored_keys, writes.decode(datas, columns), columns)
             yield len(stored_keys)
         for stored_keys, _ in writes.deleted.batches(count=store.batch_rows()):
-            self._deleted += self._compare(stored_keys, None, columns)
+            self._deleted += self._compare(store._contents, stored_keys, None, columns)
             yield len(stored_keys)
         self._is_compared = True
 
-    def _compare(self, stored_keys: list[bytes], rows: list[Row] | None, columns: frozenset[int]) -> int:
-        may_exist = self._rows.read(stored_keys[0], stored_keys[-1] + b"\0", count=1)[0]
-        found = self._rows.get_many(stored_keys) if may_exist else []
+    def _compare(self, contents: Contents, stored_keys: list[bytes], rows: list[Row] | None, columns: Columns) -> int:
+        # The table's own handle never shows the rows of a successor, which have another layout.
+        space = contents.rows.unmasked if isinstance(contents.rows, MaskedSpace) else contents.rows
+        may_exist = space.read(stored_keys[0], stored_keys[-1] + b"\0", count=1)[0]
+        found = space.get_many(stored_keys) if may_exist else []
         datas = list(filter(None, found))
         self._freed_bytes += sum(map(len, datas))
         if self._entries:
-            old = dict(zip(compress(stored_keys, found), self._layouts.decode_many(datas, columns)[1], strict=True))
+            old = dict(zip(compress(stored_keys, found), contents.layouts.decode_many(datas, columns)[1], strict=True))
             new = {} if rows is None else dict(zip(stored_keys, rows, strict=True))
             for entries in self._entries.values():
                 entries.write_difference(old, new)

@@ -7,6 +7,7 @@ A failed proof is not a violation. It selects the complete checks in :mod:`.cons
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
+from exdbsql.engine.mvcc.base.gc_tuning import BULK
 from exdbsql.engine.mvcc.base.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
@@ -70,7 +71,9 @@ class SchemaCode(dict[StoredTable, Proof]):
         written = dict(changes)
         try:
             for store, writes in changes:
-                if type(writes) is SpilledWrites or not self[store](writes, written):
+                # On disk, the general checks are faster for many rows, because they read in batches.
+                is_large = type(writes) is SpilledWrites or (len(writes) >= BULK and store.is_on_disk)
+                if is_large or not self[store](writes, written):
                     return False
         except Error:  # an index expression failed
             return False

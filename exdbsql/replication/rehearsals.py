@@ -72,7 +72,8 @@ def rehearse_commit(
         IntegrityError, DataError: committed rows do not fit.
     """
     catalog = transaction.catalog
-    if stage is None and (catalog is None or not needs_rehearsal(engine, catalog) or transaction.own_builds().key):
+    is_needed = catalog is not None and (needs_rehearsal(engine, catalog) or (peers and transaction.has_spilled))
+    if stage is None and (not is_needed or transaction.own_builds().key):
         return
     builds = transaction.own_builds()
     builds.key = (peers.prefix if peers else b"") + secrets.token_bytes(8)
@@ -107,7 +108,8 @@ def _announce(
         plan = staged_plan_of(transaction, resolved, stage)
     elif resolved is not None:
         rewritten = {change.table_id for change in resolved.tables if change.mapping is not None}
-        written = {table_id: writes for table_id, writes in written_by(transaction).items() if table_id in rewritten}
+        logged, _ = split_by_kind(changes_of(transaction))
+        written = {store.definition.id: writes for store, writes in logged if store.definition.id in rewritten}
         if sum(map(len, written.values())) <= MOST_WRITTEN:
             plan = plan_of(resolved, builds.ahead, written)
     if plan is None or len(plan) > PLAN_BYTES:

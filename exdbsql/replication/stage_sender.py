@@ -13,14 +13,15 @@ from typing import Any, Final
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication.early_data import Sending
 from exdbsql.replication.large_rows import ROW_PIECES, check_rows, in_pieces
-from exdbsql.replication.staged_rows import PART_BYTES, OutgoingRows
+from exdbsql.replication.staged_rows import OutgoingRows
 from exdbsql.replication.stages import DISCARD, JOIN, PART, discarded_conflict, staging_command
 from exdbsql.replication.state_machine import ReplicatedStateMachine
 from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, NoQuorumError
 from exdbsql.schema.threads.preemption import blocking, give_way
 
 ENTRY_BYTES: Final = 4 << 20
-"""A longer command travels in parts."""
+"""A longer command travels in parts of `PART_BYTES`."""
+PART_BYTES: Final = 256 << 10
 
 WAITING_PARTS: Final = 2
 """Other commits queue behind at most this many parts of one stage."""

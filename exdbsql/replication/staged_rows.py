@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.places import new_table
-from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.spill.spilled_writes import LISTED_BYTES, SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS, Writes
 from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.txn import constraints
@@ -40,13 +40,6 @@ from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.types.codec import pack, unpack
-
-PART_BYTES: Final = 256 << 10
-PART_BATCHES: Final = 2
-"""A part ends with the batch that reaches one of these limits. Other commits wait while a node decodes it."""
-
-_LISTED_BYTES: Final = 32 << 20
-"""A node reads the rows under the commit lock to list their keys."""
 
 DECODED_AT_ONCE: Final = 3
 """A node that has lost its cache catches up by decoding so many parts for each new one."""
@@ -88,16 +81,10 @@ class OutgoingRows:
         return int(size)
 
     def parts(self) -> Iterator[bytes]:
-        """Yield the parts in the order of their numbers."""
+        """Yield the parts in the order of their numbers. Each has one batch, because commits wait while it is decoded."""
         yield pack(dictionary_to_wire(with_verifiers(self._dictionary, lambda role: None)))
-        batches: list[bytes] = []
         for batch in self._batches():
-            batches.append(batch)
-            if sum(map(len, batches)) >= PART_BYTES or len(batches) == PART_BATCHES:
-                yield pack(batches)
-                batches = []
-        if batches:
-            yield pack(batches)
+            yield pack([batch])
 
     def _batches(self) -> Iterator[bytes]:
         """Yield the encoded batches of all tables."""
@@ -132,7 +119,7 @@ class OutgoingRows:
         tables = tuple(map(without_spilled_rows, write_set.tables))
         rest = WriteSet(write_set.snapshot_position, tables, write_set.read_set, write_set.waivers, write_set.stamp)
         count, size = sum(map(len, self.tables.values())), sum(writes.size for writes in self.tables.values())
-        listed = [True] if count <= LISTED_KEYS and size <= _LISTED_BYTES and self._has_level_4() else []
+        listed = [True] if count <= LISTED_KEYS and size <= LISTED_BYTES and self._has_level_4() else []
         return rest.to_bytes(), [[one, *keys, deletes, *listed] for one, (keys, deletes) in self._outlines.items()]
 
 

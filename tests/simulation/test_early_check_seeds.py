@@ -176,6 +176,31 @@ def test_early_checks_change_no_outcome_beside_ddl(count, overrides):
     assert chosen["machine"].interrupted
 
 
+@pytest.fixture
+def mostly_unwritten(monkeypatch):
+    """Nodes 0 and 1 have their tables on disk, where an altered one inherits its rows. Node 2 copies them."""
+    more = "INSERT INTO p VALUES (5, 5, 5), (6, 6, 6); INSERT INTO c VALUES (5, 5, 5), (6, 6, 6)"
+    monkeypatch.setitem(globals(), "RESET", f"{RESET}; {more}")
+    return options()
+
+
+@pytest.mark.rocksdb
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("count", [pytest.param(2, marks=pytest.mark.slow), pytest.param(40, marks=pytest.mark.soak)])
+def test_inherited_rows_under_staged_writes_change_no_outcome(mostly_unwritten, count):
+    for seed in range(count):
+        run_seed(seed, disks=seed % 4 == 1, **mostly_unwritten)
+    assert mostly_unwritten["machine"].interrupted
+
+
+@pytest.mark.soak
+@pytest.mark.rocksdb
+@pytest.mark.timeout(900)
+def test_a_batch_that_misses_the_overwritten_rows_is_found(mostly_unwritten, monkeypatch):
+    monkeypatch.setattr("exdbsql.engine.mvcc.staged_batch.MaskedSpace", type(None))
+    assert first_failure(range(40), lambda replica: None, **mostly_unwritten) is not None
+
+
 @pytest.mark.soak
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("forgotten", ["_rules", "_originals"])

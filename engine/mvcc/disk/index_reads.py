@@ -46,7 +46,7 @@ def lookup(store: DiskRows, index: Index, values: Collection[Any], snapshot: int
     if len(values) > _FEW_VALUES and index.unique and contents.versions.latest <= snapshot < NEWEST:
         items = contents.items([key for _, key in sorted(find_values(contents.space_of(index), index, values))])
         if contents.versions.latest <= snapshot:
-            return [key for key, _ in items]
+            return [key for key, _ in filter(None, items)]
     for value in values:
         for stretch in stretches(contents, index, snapshot, bounds_of(index, value), FIRST_BATCH):
             keys += stretch.keys
@@ -64,7 +64,8 @@ def may_contain(store: DiskRows, index: Index, values: Collection[Any], snapshot
         )
     space = contents.space_of(index)
     if len(values) > _FEW_VALUES:
-        return any(find_values(space, index, values)) or store.table.changed_at > snapshot
+        rows = (contents.rows.get(key) for _, key in find_values(space, index, values))  # A mask may hide them.
+        return any(rows) or store.table.changed_at > snapshot
     return (
         any(space.read_cached(*bounds_of(index, value), False, 1)[0] for value in values)
         or store.table.changed_at > snapshot

@@ -5,6 +5,7 @@ from itertools import compress
 from typing import Final, NamedTuple
 
 from exdbsql.engine.disk.key_space import BATCH_KEYS
+from exdbsql.engine.disk.masked_space import MaskedSpace
 from exdbsql.engine.disk.range_cache import is_last
 from exdbsql.engine.mvcc.base.batches import GROWTH
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -80,6 +81,8 @@ def read_stretch(
     index = None if index is None or index.is_primary else index
     layouts, versions = contents.layouts, contents.versions
     with_keys = with_keys or versions.latest > snapshot
+    if type(contents.rows) is MaskedSpace:  # The indexes still have the entries of the hidden rows.
+        columns = None
     if columns is not None and with_keys:
         columns |= layouts.key_positions
     # A read at NEWEST may see a bulk change in progress, which evicts no chunks.
@@ -129,7 +132,7 @@ def _by_rows(
         if found is not None:
             return Stretch(entries, *contents.layouts.join(found, len(entries), with_keys), rest)
     items = contents.cached_items(entries, values, writes) if index is None else contents.items(values)
-    if not all(items):  # a concurrent commit
+    if not all(items):  # a concurrent commit, or a mask
         entries, items = list(compress(entries, items)), list(filter(None, items))
     return Stretch(entries, [key for key, _ in items], [row for _, row in items], rest)
 

@@ -11,14 +11,15 @@ from copy import copy
 from typing import Any
 from weakref import WeakKeyDictionary
 
+from exdbsql.engine.disk.masked_space import Mask, MaskedSpace
 from exdbsql.engine.mvcc.base.projection import Projection
-from exdbsql.engine.mvcc.base.row_sizes import COLUMN_BYTES, ROW_BYTES
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.generations import Generation
 from exdbsql.engine.mvcc.disk.old_versions import OldVersions
 from exdbsql.engine.mvcc.disk.rows import DiskRows
 from exdbsql.engine.mvcc.encoding.layouts import Item
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import AFTER_ALL, Writes
 
@@ -59,11 +60,20 @@ def borrow(
 
 
 class DiskTakeover:
-    """The :class:`~exdbsql.engine.mvcc.tables.storage.Inheritance` of a store on disk."""
+    """The :class:`~exdbsql.engine.mvcc.tables.storage.Inheritance` of a store on disk.
+
+    A mask hides the rows of the keys `without` until `complete`, which deletes them. The rows under spilled writes
+    instead stay for the staged batch, which replaces them. The row count includes those.
+    """
 
     def __init__(self, store: DiskRows, old: DiskRows, without: Collection[Key]) -> None:
         self._store, self._predecessor = store, old
-        self._omitted = {key: row for key in without if (row := old.table.newest(key)) is not None}
+        self._omitted: dict[bytes, Key] = {}
+        self._mask: Mask | None = None
+        if isinstance(without, SpilledWrites):
+            self._mask = without.has_stored
+        elif omitted := {stored: key for key in without if self._old.rows.get(stored := self._old.encode(key))}:
+            self._omitted, self._mask = omitted, lambda keys: list(map(omitted.__contains__, keys))
         self._count = old.count() - len(self._omitted)
         self._projection: Projection | None = None
         self._indexes: dict[Index, Index] = {}
@@ -76,10 +86,10 @@ class DiskTakeover:
     def rows(self, projection: Projection) -> None:
         """See `Inheritance`."""
         self._projection, store = projection, self._store
-        contents = _Patched(self._old.projected(store.table, projection), dict.fromkeys(self._omitted), self._count)
-        if self._omitted:  # Until `complete`, reads cache these rows too, and they need not have the new types.
-            stored = self._old.row_bytes // self._old.versions.count
-            contents._size_of = lambda row: ROW_BYTES + COLUMN_BYTES * len(row) + stored
+        contents = self._old.projected(store.table, projection)
+        contents.versions.count = self._count
+        if self._mask is not None:
+            contents.rows = MaskedSpace(contents.rows, self._mask)
         store._adopt_contents(contents)
 
     def entries(self, index: Index, former: Index) -> None:
@@ -91,7 +101,7 @@ class DiskTakeover:
         """See `Inheritance`."""
         store, live = self._store, self._old.fork()
         # These rows need not fit the expressions of the new indexes.
-        live.fill(dict.fromkeys(self._omitted), list(self._indexes.values()))
+        live.fill(dict.fromkeys(self._omitted.values()), list(self._indexes.values()))
         live.versions.count = self._count
         contents = store._contents if self._projection is None else live.projected(store.table, self._projection)
         contents.spaces.update({index: live.space_of(former) for index, former in self._indexes.items()})

@@ -35,16 +35,18 @@ from exdbsql.engine.mvcc.spill.spilled_entries import SpilledEntries, identity_o
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.tables.overlay import LargeWrites
-from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS, Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import ProtocolError
-from exdbsql.schema.threads.preemption import give_way, preempted
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.types.codec import pack, unpack_tuples
 from exdbsql.schema.types.key_encoding import encode_key
 from exdbsql.schema.types.row_encoding import RowCodec
 
 PART_BYTES: Final = 256 << 10
+LISTED_BYTES: Final = 32 << 20
+"""The keys of larger writes are not listed, because that reads their rows."""
 _PART_ROWS: Final = 2048
 _COPIED_BYTES: Final = 8 << 20
 _COUNTED: Final = 32
@@ -89,6 +91,7 @@ class SpilledWrites(LargeWrites):
     originals: Writes | None = None
     staged: object = None
     open_generation: Callable[[], object] | None = None
+    _listed_keys: list[Key] | None = None
 
     def __init__(self, spaces: Spaces, store: StoredTable | None = None, is_empty: bool = True) -> None:
         self.spaces, self.rows, self.deleted = spaces, spaces.new_space(), spaces.new_space()
@@ -166,6 +169,11 @@ class SpilledWrites(LargeWrites):
             found.update(dict.fromkeys(compress(keys, self.deleted.get_many(stored))))
         return found
 
+    def has_stored(self, stored_keys: Sequence[bytes]) -> list[bool]:
+        """Tell for each key in its stored form whether it has a row or a deletion."""
+        pairs = zip(self.rows.get_many(stored_keys), self.deleted.get_many(stored_keys), strict=True)
+        return list(map(any, pairs))
+
     def prefetched(self, keys: Collection[Key]) -> Writes:
         size = len(keys) * (ROW_BYTES + self.size // (self.row_count or 1))
         return self.held(keys) if size <= _COPIED_BYTES else self
@@ -181,6 +189,14 @@ class SpilledWrites(LargeWrites):
             yield dict.fromkeys(map(unpack_tuples, datas))
 
     def __iter__(self) -> Iterator[Key]:
+        return self._read_keys() if (keys := self._listed_keys) is None else iter(keys)
+
+    def list_keys(self) -> None:
+        """Keep the keys in memory if the commit will list them, so that it need not read them under its lock."""
+        if len(self) <= LISTED_KEYS and self.size <= LISTED_BYTES:
+            self._listed_keys = list(yielding(self))
+
+    def _read_keys(self) -> Iterator[Key]:
         columns = frozenset(self._form[1]) if self._form and self._form[1] else None
         for _, datas in self.rows.batches():
             yield from self.by_key(datas, columns)
@@ -302,7 +318,7 @@ class SpilledWrites(LargeWrites):
     ) -> None:
         """Compute all effects, and then write them. After a failure in between, the next change writes them again."""
         self.changes, self.staged, self.proofs, self.rejected = self.changes + 1, None, {}, {}
-        self.originals = None
+        self.originals = self._listed_keys = None
         self.thaw()
         self._finish()
         marks = {self._encode(key): pack(key) for key in deleted}
@@ -388,6 +404,7 @@ class SpilledWrites(LargeWrites):
     def drop_derived(self) -> None:
         """Free all but the writes."""
         self._entries, self._last, self.staged, self.claim_hashes, self.originals = [], {}, None, {}, None
+        self._listed_keys = None
         self.forget_proofs()
 
     def mark_applied(self) -> None:

@@ -1,6 +1,6 @@
 """Gives dots (:mod:`.dots.version_vectors`) to the rows of a commit."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from typing import TypeAlias
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -18,8 +18,12 @@ def new_dots(
     changes: Iterable[tuple[StoredTable, Mapping[Key, Row | None]]],
     time_us: int,
     has_lineages: Callable[[], bool],
+    rebuilt: Container[StoredTable] = (),
 ) -> list[StoreDots]:
-    """Dots for changes made here to DISTRIBUTED tables at this time; ask before the changes are applied."""
+    """Dots for changes made here to DISTRIBUTED tables at this time; ask before the changes are applied.
+
+    The `rebuilt` tables already lack the rows that the changes replace, so only a dot shows that a row existed.
+    """
     made: list[StoreDots] = []
     for store, writes in changes:
         dots = store.distributed
@@ -36,7 +40,7 @@ def new_dots(
         keyed: KeyDots = []
         counters = Counters(store.definition) if store.definition.counters else None
         for (key, row), former in zip(writes.items(), dots.get_many(list(writes)), strict=True):
-            if row is None and store.newest(key) is None:
+            if row is None and store.newest(key) is None and (former is None or store not in rebuilt):
                 continue  # came and went within the transaction
             counter += 1
             if counters is None:

@@ -25,6 +25,7 @@ from exdbsql.schema.model.table import REPLICATED
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
 
+_LOOKUPS_PER_STEP: Final = 128
 _SEARCHES_PER_STEP: Final = 16
 """A row under an exclusion constraint takes many range reads."""
 
@@ -88,7 +89,8 @@ def _index_check(store: StoredTable, index: Index, writes: SpilledWrites, passed
     is_distinct = version > passed_at and index.unique and not writes.entries(index).has_repeats()
     if is_distinct and not (store.count() or index.is_computed):
         passed_at = version
-    batches = in_steps(iter(writes.items()), _SEARCHES_PER_STEP) if isinstance(index, ExclusionIndex) else None
+    size = _SEARCHES_PER_STEP if isinstance(index, ExclusionIndex) else _LOOKUPS_PER_STEP
+    batches = (part for batch in writes.batches() for part in in_steps(iter(batch.items()), size))
     return Check(index.name, (store,), accepts, partial(_keeps_apart, index), passed_at, batches=batches)
 
 

@@ -8,7 +8,7 @@ Other commits wait only for the last step. That step takes time for each row in 
 - The table cannot move to disk, and the node is full. Without a cluster or without temporary files, this applies once
   the memory limit leaves no room for four copies of the written rows.
 - The node has missed the preparation, because it was sick or disconnected.
-- The transaction changes the columns of a table, and writes less than a tenth of its rows, which have not spilled.
+- The transaction alters a table in memory and writes less than a tenth of it, and a copy of the table would not fit.
 - Others outdate the preparation three times, or just before the last step. That takes DDL on one of its tables, or,
   under `row_locks = optimistic`, writes to a table that the transaction alters.
 - In a cluster, the commit fails on a constraint after it has entered the log.
@@ -42,15 +42,17 @@ _BYTES_PER_DISK: Final = 4096
 _SAMPLED_ROWS: Final = 101
 
 _COPIED_PER_WRITTEN: Final = 10
-"""An altered table with spilled writes is copied. That is worth it for up to so many rows for each written one."""
+"""An altered table in memory with spilled writes is copied. With more rows for each written one, the copy must fit."""
+_ALTERED_COST: Final = 4
+"""A write to an altered table costs so many times as much, because the commit first removes the old row."""
 
 
 def spill_for_commit(transaction: "Transaction") -> None:
     """Spill the writes that fit in memory, but would keep the commit lock for long."""
-    bound = 0  # It is at least the `total` below, and cheaper to compute.
+    bound = 0  # It limits the `total` below, and is cheaper to compute.
     for store, overlay in transaction.by_table.items():
         bound += len(overlay.writes) * (store.row_cost + len(store.definition.columns)) + overlay.size
-    if bound <= MOST_UNSTAGED:
+    if bound * _ALTERED_COST <= MOST_UNSTAGED:
         return
     total, database, catalog = 0, transaction._database, transaction.catalog
     for store, overlay in transaction.by_table.items():
@@ -67,6 +69,8 @@ def spill_for_commit(transaction: "Transaction") -> None:
                 cost //= _IN_MEMORY_PER_DISK
                 if database.in_cluster or database.redo is not None:
                     cost += rows * len(store.definition.columns) // _VALUES_PER_DISK + overlay.size // _BYTES_PER_DISK
+            if not store.is_committed and store.count():
+                cost *= _ALTERED_COST
             total += cost
             if total > MOST_UNSTAGED and _may_stage(transaction, store, rows, is_on_disk):
                 run_cancellable(transaction, partial(_spill, transaction, store, is_on_disk))
@@ -96,10 +100,17 @@ def _may_stage(transaction: "Transaction", store: StoredTable, rows: int, is_on_
     Below feature level 4, certification lists no staged keys, which aborts more of the other commits.
     """
     database, placement = transaction._database, transaction._database.placement
-    if not (database.has_level_4() and (store.is_committed or store.count() < _COPIED_PER_WRITTEN * rows)):
+    if not database.has_level_4():
         return False
     if is_on_disk or not database.has_other_writers():
         return is_on_disk
+    if (
+        transaction.catalog is not None
+        and not store.is_committed
+        and store.count() >= _COPIED_PER_WRITTEN * rows
+        and not placement.fits(bytes_in_memory(transaction.catalog.origin_of(store)))
+    ):
+        return False
     if placement.allows_disk(store.definition):
         return True
     fits = placement.fits(STAGED_COPIES * max(transaction.bytes_bound, rows * ROW_BYTES))

@@ -16,7 +16,7 @@ from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, IntegrityError, ProgrammingError
 from exdbsql.schema.threads.steps import run_steps
-from logged_ddl import apply_ddl
+from logged_ddl import apply_ddl, execute_ddl
 from tests.row_writes import writing
 
 DDL = """
@@ -236,6 +236,20 @@ def test_tombstones_go_when_all_know_them_and_a_late_peer_is_compared_in_full() 
     ship(["x"], late, fresh)
     assert rows(fresh, "x") == [(1, "stays")]
     assert ship(["x"], b, fresh) == [], "its vector covers the deletion by now"
+
+
+def test_a_deletion_beside_ddl_outside_a_cluster_leaves_a_tombstone() -> None:
+    a, b = nodes(2)
+    put(a, "x", (1, "stays"), (2, "goes"))
+    ship(["x"], a, b)
+    for db in (a, b):
+        txn = db.begin()
+        if db is a:
+            writing(txn).delete(a.tables["x"], 2)
+        execute_ddl(txn, "alter table x add w integer")
+        txn.commit()
+    ship(["x"], a, b)
+    assert rows(b, "x") == [(1, "stays", None)]
 
 
 def unknown_to(dots, vector):

@@ -15,6 +15,8 @@ from exdbsql.cluster.host.work_watch import WorkWatch
 from exdbsql.cluster.replica.replica import ReplicaConfig
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.durability import checkpoints
+from exdbsql.engine.mvcc.memory.staged_rows import StagedRows
+from exdbsql.engine.mvcc.staged_batch import StagedBatch
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.txn.foreign_key_checks import subject_of
@@ -35,7 +37,6 @@ LOAD = f"INSERT INTO t {SERIES}"
 
 @pytest.fixture
 def made(tmp_path, monkeypatch):
-    monkeypatch.setattr(staged_rows, "PART_BYTES", 1)
     monkeypatch.setattr("exdbsql.cluster.host.runtime.ReplicaConfig", partial(ReplicaConfig, compact_entries=8))
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", spill=10_000))
     with nodes(tmp_path, ranks=(1, 1, 1), is_disk=True) as made:
@@ -114,7 +115,6 @@ def test_nodes_without_room_for_the_copies_use_temporary_files(tmp_path, monkeyp
     monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 10)
     monkeypatch.setattr("exdbsql.replication.stages.FEW_BYTES", 0)
     monkeypatch.setattr("exdbsql.replication.stages._EXPANSION", 30)
-    monkeypatch.setattr(staged_rows, "PART_BYTES", 1)
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path if has_folder else tmp_path / "missing"))
     with nodes(tmp_path, ranks=(1, 1)) as made:
         made.databases[0].replication.prefer_level(4)
@@ -123,6 +123,31 @@ def test_nodes_without_room_for_the_copies_use_temporary_files(tmp_path, monkeyp
         assert everywhere(made, "SELECT id FROM t LIMIT 1") == (1 if has_folder else ROWS,)
         for database in made.databases.values():
             assert (database.engine.disk.is_open, database.engine.table("t").is_on_disk) == (has_folder, False)
+
+
+@pytest.mark.rocksdb
+@pytest.mark.parametrize("storage", ["memory", "disk"])
+def test_the_backfill_of_a_node_local_table_is_prepared(tmp_path, monkeypatch, storage):
+    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 10)
+    prepared, apply, ingest = [], StagedRows.apply, StagedBatch.open_generation
+    with nodes(tmp_path, ranks=(1, 1)) as made:
+        con = made.connect(0)
+        made.databases[0].replication.prefer_level(4)
+        con.execute(f"CREATE DISTRIBUTED TABLE e (id int PRIMARY KEY, name text UNIQUE) WITH (storage = {storage})")
+        con.execute(f"INSERT INTO e {SERIES}")
+        con.execute("SCATTER e TO ALL")
+        with monkeypatch.context() as patch:
+            patch.setattr(StagedRows, "apply", lambda *given: prepared.append(True) or apply(*given))
+            patch.setattr(
+                StagedBatch, "open_generation", lambda one, *given: prepared.append(one.files[0]) or ingest(one, *given)
+            )
+            for text in ("BEGIN", "ALTER TABLE e ADD n int", "UPDATE e SET n = 1", "DELETE FROM e WHERE id > 1000"):
+                con.execute(text)
+            con.execute("COMMIT")
+        assert list(map(bool, prepared)) == [True]
+        assert everywhere(made, "SELECT n FROM e WHERE false UNION SELECT 0") == (0,)  # All have the column.
+        con.execute("SCATTER e TO ALL")
+        assert everywhere(made, "SELECT count(*), sum(n) FROM e") == (1000, 1000)
 
 
 @pytest.mark.parametrize(("limit", "log"), [(511, 24), (512, 64)])
