@@ -32,8 +32,8 @@ from exdbsql.cluster.threads.request_queue import (
     refuse_to_block_listener,
 )
 from exdbsql.cluster.threads.strand import Strand
-from exdbsql.cluster.threads.switch_interval import switch_interval
 from exdbsql.schema.errors import ClusterError, ClusterStoppedError, Error, InternalError
+from exdbsql.schema.threads.switch_interval import switch_interval
 
 SWITCH_INTERVAL_S: Final = 0.0002
 """Beside a busy thread on the leader each commit of another node waits for it two or three times."""

@@ -24,7 +24,6 @@ from exdbsql.api import open_durable, open_in_memory, state_folder
 from exdbsql.backup.salvage import back_up
 from exdbsql.backup.schedule import BackupSchedule
 from exdbsql.cluster.information import NodeInfo
-from exdbsql.cluster.threads.switch_interval import switch_interval
 from exdbsql.common.address import Address, parse_address
 from exdbsql.common.machine_memory import budget_bytes, size_bytes
 from exdbsql.common.schedule import Schedule, running
@@ -41,6 +40,7 @@ from exdbsql.engine.log.unapplied import describe
 from exdbsql.schema.errors import Error
 from exdbsql.schema.memory.allocator import use_one_arena
 from exdbsql.schema.memory.collector import short_collections
+from exdbsql.schema.threads.switch_interval import switch_interval
 from exdbsql.server.service import SqlService
 from exdbsql.session.limits.memory_budget import MemoryBudget, row_limit
 

@@ -71,6 +71,8 @@ class Reclaimer:
         waiting: WeakKeyDictionary[Disposal, int] = WeakKeyDictionary()
         pauses: list[float] = []
         version, floor, since, began = 0, None, monotonic(), monotonic()
+        if self._engine.in_cluster and not self._engine.disk.shortage:  # Commits have queued behind the entry.
+            self._collect_at = max(self._collect_at, began + _AFTER_LARGE_COMMIT_S)
         while True:
             if self._reported_bytes >= self._worth_bytes():
                 self._take_reported(waiting)

@@ -12,6 +12,7 @@ from time import monotonic, thread_time
 from typing import Final
 
 from exdbsql.schema.threads.supervisor import Task
+from exdbsql.schema.threads.switch_interval import switch_interval
 
 SLOW_S: Final = 0.03
 FREEZES_PER_THAW: Final = 4
@@ -57,7 +58,8 @@ class Collector:
 
 def _timed_collection() -> float:
     began = thread_time()
-    gc.collect()
+    with switch_interval.suspended():
+        gc.collect()
     return thread_time() - began
 
 

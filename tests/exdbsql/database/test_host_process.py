@@ -10,8 +10,8 @@ from decimal import Decimal
 import pytest
 
 import exdbsql
-from exdbsql.cluster.threads.switch_interval import SwitchInterval
 from exdbsql.schema.threads.locks import new_lock
+from exdbsql.schema.threads.switch_interval import SwitchInterval
 
 
 def run_python(source, *arguments):
