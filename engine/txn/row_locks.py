@@ -26,7 +26,7 @@ Recheck = Callable[[Any, Key, Row | None], Any]
 
 _SINGLE_ROWS: Final = 8
 _MOST_ROWS: Final = 512
-_KEYS_PER_REQUEST: Final = 16_384
+KEYS_PER_REQUEST: Final = 16_384
 """The leader serves no other request and no commit while it grants these."""
 
 
@@ -42,10 +42,10 @@ def lock_rows(
     """
     if not keys or not txn.is_shared(store):
         return {}
-    if len(keys) > _KEYS_PER_REQUEST:
+    if len(keys) > KEYS_PER_REQUEST:
         txn.locker.expect(len(keys))
         rest, newest = iter(keys), dict[Key, Row | None]()
-        while give_way() and (some := list(islice(rest, _KEYS_PER_REQUEST))):
+        while give_way() and (some := list(islice(rest, KEYS_PER_REQUEST))):
             newest.update(lock_rows(txn, store, some, mode, snapshot))
         return newest
     txn.locker.lock([(rows_of(store), keys, mode)])

@@ -23,7 +23,7 @@ PER_REQUEST, MOST_KEYS = 3, 15
 @pytest.fixture
 def sessions(tmp_path, monkeypatch):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings())
-    monkeypatch.setattr(row_locks, "_KEYS_PER_REQUEST", PER_REQUEST)
+    monkeypatch.setattr(row_locks, "KEYS_PER_REQUEST", PER_REQUEST)
     monkeypatch.setattr(statement_locks, "most_keys", lambda engine: MOST_KEYS)
     monkeypatch.setattr(exdbsql, "open_database", partial(exdbsql.open_database, db_segment_size=1 << 30))
     with nodes(tmp_path, (1, 1), "CREATE TABLE t (id int PRIMARY KEY, n int)") as cluster:
@@ -74,6 +74,39 @@ def test_seeds(seeds, sessions):
         run_seed(seed, sessions)
 
 
+def run_insert_seed(seed, sessions):
+    """Another node may take one of the new keys before a request. Otherwise the insert holds all keys in the end."""
+    rng, acquire, taken = Random(seed), StatementLocks._acquire, []
+    (con, rival), count = rng.sample(sessions, 2), rng.randrange(PER_REQUEST + 1, MOST_KEYS)
+
+    def acquire_after_insert(owner, locks, requests):
+        if owner is con.session.coordination:
+            assert all(len(one.keys) <= PER_REQUEST for one in requests), "a request is too long"
+            if rng.random() < 0.2:
+                taken.append(rng.choice(sorted(requests[0].keys)))
+                other_thread.submit(rival.execute, "INSERT INTO t VALUES (?, 1)", taken[-1:]).result()
+        return acquire(owner, locks, requests)
+
+    con.execute("DELETE FROM t")
+    con.execute("BEGIN")
+    with ThreadPoolExecutor(1) as other_thread, pytest.MonkeyPatch.context() as patch:
+        patch.setattr(statement_locks, "KEYS_PER_REQUEST", PER_REQUEST)
+        patch.setattr(StatementLocks, "_acquire", acquire_after_insert)
+        try:
+            con.execute("INSERT INTO t SELECT generate_series(1, ?), 0", (count,))
+        except exdbsql.IntegrityError:
+            assert taken
+        else:
+            held = {key for space in con.session.coordination._held.values() for keys in space.values() for key in keys}
+            assert (taken, held) == ([], {*range(1, count + 1)})
+    con.execute("ROLLBACK")
+    return bool(taken)
+
+
+def test_insert_seeds(sessions):
+    assert {run_insert_seed(seed, sessions) for seed in range(20)} == {False, True}
+
+
 def forgetting_changes(txn, store, keys, *rest, lock_rows=row_locks.lock_rows):
     changed = lock_rows(txn, store, keys, *rest)
     return {key: changed[key] for key in keys[-PER_REQUEST:] if key in changed}
@@ -82,7 +115,7 @@ def forgetting_changes(txn, store, keys, *rest, lock_rows=row_locks.lock_rows):
 @pytest.mark.parametrize(
     ("owner", "rule", "broken", "symptom"),
     [
-        (row_locks, "_KEYS_PER_REQUEST", 1000, "too long"),
+        (row_locks, "KEYS_PER_REQUEST", 1000, "too long"),
         (row_locks, "lock_rows", forgetting_changes, "is lost"),
         (StatementLocks, "_escalate", lambda *_: False, "too many"),
         (StatementLocks, "_escalate", lambda *_: True, "changed|not locked"),

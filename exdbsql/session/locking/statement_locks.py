@@ -12,8 +12,8 @@ A transaction with too many locks *escalates*: it locks all keys of a space. It 
 them at once, because the lock on all keys may have passed their holders (:mod:`exdbsql.cluster.locks.table`).
 """
 
-from collections.abc import Callable, Collection, Iterable, Sequence
-from functools import lru_cache
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from functools import lru_cache, partial
 from itertools import filterfalse
 from time import monotonic
 from typing import Any, Final
@@ -29,7 +29,7 @@ from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.large.backlog import most_keys
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.row_locker import NEW_KEY, Need, Space, is_written_by_others
-from exdbsql.engine.txn.row_locks import changed_rows
+from exdbsql.engine.txn.row_locks import KEYS_PER_REQUEST, changed_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.schema.isolation.lock_modes import CLAIM, KEY_SHARE, SHARED
@@ -90,7 +90,7 @@ class StatementLocks(LockOwner):
         return not (self._running.started or self._running.thread or self._queue)
 
     def lock(self, needs: Iterable[Need], waits: bool = True, escalates: bool = True, is_claim: bool = False) -> bool:
-        """Take locks with one call of each lock table. Without `waits`, return False if one is busy; others may stay."""
+        """Take locks with few calls of each lock table. Without `waits`, return False if one is busy; others may stay."""
         if self._queue:
             self.settle()
         local: list[LockRequest] = []
@@ -114,7 +114,11 @@ class StatementLocks(LockOwner):
                 requests.append(LockRequest(self.owner, space, missing, mode, waits))
         if local and not self._acquire(self._local, local):
             return False
-        return cluster is None or not remote or self._acquire(cluster, remote)
+        if cluster is None or not remote:
+            return True
+        if self._key_count > KEYS_PER_REQUEST and any(len(one.keys) > KEYS_PER_REQUEST for one in remote):
+            return all(map(partial(self._acquire, cluster), _short_calls(remote)))
+        return self._acquire(cluster, remote)
 
     def expect(self, count: int) -> None:
         """Announce the locks of many rows, so that a lock on all rows can replace them from the start."""
@@ -299,6 +303,14 @@ class StatementLocks(LockOwner):
 @lru_cache(1024)
 def _use_of_sequence(sequence_id: int) -> modes.TableLocks:
     return frozenset([(sequence_id, modes.ROW_EXCLUSIVE_LOCK)])
+
+
+def _short_calls(requests: Iterable[LockRequest]) -> Iterator[list[LockRequest]]:
+    """Split requests, so that the leader can serve commits between the parts."""
+    for one in requests:
+        keys = tuple(one.order)
+        for at in range(0, len(keys), KEYS_PER_REQUEST):
+            yield [LockRequest(one.owner, one.space, keys[at : at + KEYS_PER_REQUEST], one.mode, one.waits)]
 
 
 def _merged_needs(queue: list[_Queued]) -> list[Need]:
