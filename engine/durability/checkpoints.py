@@ -13,7 +13,7 @@ import logging
 from collections.abc import Callable, Generator, Iterable
 from contextlib import suppress
 from threading import get_ident
-from time import monotonic, sleep
+from time import monotonic, sleep, thread_time
 from typing import Final
 from weakref import WeakMethod
 
@@ -51,6 +51,8 @@ SHARE: Final = 4
 
 BRIEF: Final = 512 << 10
 """The bytes of a checkpoint that a brief call writes at most, apart from finishing a record."""
+_BRIEF_S: Final = 0.02
+"""Narrow rows are slow to encode. Beyond a quarter of `BRIEF`, a brief call also ends after this much CPU time."""
 
 _FEW_RESIDENT: Final = 16 * BRIEF
 """With fewer bytes of tables in memory, one brief call may make a checkpoint valid before the commit returns."""
@@ -275,7 +277,10 @@ class Checkpoints:
             size = (grown + self._pay_for_ddl()) * SHARE
             if is_brief:
                 size = QUIET_BYTES if self._quiet_calls >= QUIET_CALLS else min(size, BRIEF)
-            self._write(max(size, least_bytes))
+            size, began = max(size, least_bytes), thread_time()
+            self._write(
+                size, is_enough=lambda done: is_brief and 4 * done >= BRIEF and thread_time() > began + _BRIEF_S
+            )
         except Error as error:
             self._give_up(error)
         except BaseException:  # an interrupt: what it hit is not known
@@ -322,15 +327,15 @@ class Checkpoints:
         self._paid_s = max(self._paid_s, min(self._due_at_s, self._cost_s))
         file.write(head)
 
-    def _write(self, size: int, *, waits: bool = False) -> None:
-        """At least one record, and about `size` bytes."""
+    def _write(self, size: int, *, waits: bool = False, is_enough: Callable[[int], bool] = lambda _: False) -> None:
+        """Write at least one record, and about `size` bytes unless a smaller number `is_enough`."""
         if self._rest is None:
             return
-        file, records = self._rest
+        (file, records), done = self._rest, 0
         for record in records:
             file.write(record)
-            size -= len(record)
-            if size <= 0:
+            done += len(record)
+            if done >= size or is_enough(done):
                 return
         if not self._database.history.is_saved(waits=waits):
             return

@@ -301,8 +301,8 @@ def reserve(changes: Changes, holder: object, links: ForeignKeyGraph) -> list[St
     try:
         ready = {store: found for store, writes in changes if (found := reserved_ahead(store, writes))}
         for found in ready.values():
-            for one in found.keys() & stores:
-                one.reserved.spilled[holder] = found[one]
+            for reserved in found.keys() & {store.reserved for store in stores}:
+                reserved.spilled[holder] = found[reserved]
         for store, writes in changes:
             if type(writes) is SpilledWrites:
                 for one in stores:

@@ -365,6 +365,10 @@ def _restore_enum_value(data: bytes) -> EnumValue:
     return EnumValue(label, position)
 
 
+_cached_enum_value: Final = lru_cache(256)(_restore_enum_value)
+_CACHED_ENUM_BYTES: Final = 80
+
+
 _packers: Final = Packers(default=_extend, unicode_errors="surrogatepass")
 _client_packers: Final = {
     forms: Packers(default=extend, unicode_errors="surrogatepass")
@@ -390,7 +394,7 @@ _RESTORERS: Final = {
     RECORD: _restore_record,
     COMPOSITE: _restore_composite,
     INFINITE: _restore_infinite,
-    ENUM_VALUE: _restore_enum_value,
+    ENUM_VALUE: lambda data: _restore_enum_value(data) if len(data) > _CACHED_ENUM_BYTES else _cached_enum_value(data),
     TYPED_VALUE: _restore_typed_value,
 }
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.builds.builder import Rehearsal
 from exdbsql.engine.disk.spilled_map import SpilledMap
-from exdbsql.engine.mvcc.base.reservations import SpilledReservations
+from exdbsql.engine.mvcc.base.reservations import Reservations, SpilledReservations
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import Index
@@ -56,7 +56,7 @@ def check_ahead(
                     rehearsal.run(subject, len(writes), writes.build_entries(index))
                 checks.append(_index_check(store, index, writes, known.passed_at))
             if known.reserves and store.kind is not REPLICATED:
-                writes.proofs.pop(store, None)  # All tables must share `reserved`.
+                writes.proofs.pop(store.reserved, None)  # All tables must share `reserved`.
                 checks += _reservation_checks(links, store, written, known.waivers, reserved)
             for check in *checks, *_reference_checks(links, store, written, known.waivers, known.passed_at):
                 rehearsal.run(subject, len(writes), proofs.prove(writes, check))
@@ -136,14 +136,25 @@ def _reservation_checks(
     if not any(table.exclusions for table in tables):
         reserved.update({table: SpilledReservations(writes.spaces) for table in tables if table not in reserved})
         yield Check(
-            store, tables, accepts, lambda *change: all(side.tolerates(*change) for side in sides), reserved=reserved
+            store.reserved,
+            tables,
+            accepts,
+            lambda *change: all(side.tolerates(*change) for side in sides),
+            reserved=reserved,
         )
 
 
-def reserved_ahead(store: StoredTable, writes: Writes) -> Mapping[StoredTable, SpilledReservations]:
-    """Return by table the reservations that were collected for some writes, if they are still right."""
-    if type(writes) is SpilledWrites and isinstance(proof := writes.proofs.get(store), Proof) and proof.holds(writes):
-        return proof.reserved
+def reserved_ahead(store: StoredTable, writes: Writes) -> Mapping[Reservations, SpilledReservations]:
+    """Return the reservations that were collected for some writes, if they are still right.
+
+    Their keys are `StoredTable.reserved`, which all definitions of an altered table share.
+    """
+    if (
+        type(writes) is SpilledWrites
+        and isinstance(proof := writes.proofs.get(store.reserved), Proof)
+        and proof.holds(writes)
+    ):
+        return {table.reserved: found for table, found in proof.reserved.items()}
     return {}
 
 

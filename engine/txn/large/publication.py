@@ -52,14 +52,16 @@ def spill_for_commit(transaction: "Transaction") -> None:
     bound = 0  # It limits the `total` below, and is cheaper to compute.
     for store, overlay in transaction.by_table.items():
         bound += len(overlay.writes) * (store.row_cost + len(store.definition.columns)) + overlay.size
-    if bound * _ALTERED_COST <= MOST_UNSTAGED:
+    if 2 * bound * _ALTERED_COST <= MOST_UNSTAGED:
         return
     total, database, catalog = 0, transaction._database, transaction.catalog
     for store, overlay in transaction.by_table.items():
         if not overlay.is_spilled:
             cost = (rows := len(writes := overlay.writes)) * store.row_cost
             is_on_disk = (store if catalog is None else catalog.origin_of(store)).is_on_disk or store.is_on_disk
-            if not is_on_disk:
+            if is_on_disk:
+                cost += rows * len(store.unique_indexes)  # Each value is looked up first.
+            else:
                 if (
                     rows > max(MOST_UNSTAGED, _SAMPLED_ROWS)
                     and not database.in_cluster

@@ -141,6 +141,7 @@ def test_the_backfill_of_a_node_local_table_is_prepared(tmp_path, monkeypatch, s
             patch.setattr(
                 StagedBatch, "open_generation", lambda one, *given: prepared.append(one.files[0]) or ingest(one, *given)
             )
+            patch.delattr("exdbsql.engine.mvcc.base.reservations.Reservations.take")
             for text in ("BEGIN", "ALTER TABLE e ADD n int", "UPDATE e SET n = 1", "DELETE FROM e WHERE id > 1000"):
                 con.execute(text)
             con.execute("COMMIT")
