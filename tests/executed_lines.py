@@ -4,6 +4,9 @@ import gc
 import sys
 from collections import Counter
 from contextlib import contextmanager
+from unittest.mock import patch
+
+from exdbsql.session.statement_timer import StatementTimer
 
 
 @contextmanager
@@ -15,14 +18,16 @@ def counting_lines():
         lines[frame.f_code.co_qualname] += "changed_keys" not in frame.f_code.co_qualname
         return count
 
-    gc.disable()
-    former = sys.gettrace()
-    sys.settrace(count)
-    try:
-        yield lines
-    finally:
-        sys.settrace(former)
-        gc.enable()
+    # The load of the machine decides which statements are slow. Tracing does not see the built-in that replaces their log.
+    with patch.object(StatementTimer, "_add_slow", {}.get):
+        gc.disable()
+        former = sys.gettrace()
+        sys.settrace(count)
+        try:
+            yield lines
+        finally:
+            sys.settrace(former)
+            gc.enable()
 
 
 def lines_of(con, *statements):
