@@ -8,7 +8,7 @@ on the row. Volatile defaults and USING expressions become ordinary writes (:mod
 volatile CHECK such as ``expires > now()`` is evaluated only by a statement that adds it or converts its columns.
 """
 
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
 from typing import Final
@@ -20,10 +20,10 @@ from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.rebuilds import RowChange
+from exdbsql.engine.txn.row_mapping import RowMapping, Source
 from exdbsql.schema.changes.action_order import in_steps
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.changes.partition_statements import partition_steps
-from exdbsql.schema.changes.relabelling import relabelled
 from exdbsql.schema.model.ddl_actions import SetExpression, SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, RenameLabel
 from exdbsql.schema.model.dictionary import Dictionary
@@ -154,16 +154,10 @@ def _row_change(
     statement: DdlStatement, before: Dictionary, old: Table, made: Dictionary, new: Table, transaction: object
 ) -> RowChange:
     accepted = _accepted(made, new)
-    if isinstance(statement, AlterType):
-        action = statement.action
-        relabel = _relabelling(old, new, {action.label: action.new_label} if isinstance(action, RenameLabel) else {})
-        return lambda row: accepted(relabel(row))
     parts = _parts(statement, old, new)
     if parts is None:
-        if not any(map(has_changed_fields, old.columns, new.columns)):
-            return accepted
-        follow = _relabelling(old, new, {})
-        return lambda row: accepted(follow(row))
+        follow = RowMapping(kept_sources(statement, old, new)).row_change(old, new)
+        return accepted if follow is None else lambda row: accepted(follow(row))
     change = compiler().change_function(old, Definitions(before, _NO_TABLES), parts, new.column_names)
 
     def changed(row: Row) -> Row:
@@ -172,27 +166,27 @@ def _row_change(
     return changed
 
 
-def has_changed_fields(old: Column, new: Column, retyped: Container[str] = ()) -> bool:
-    """Whether the definition of a column's composite type has changed."""
-    return old.type != new.type and (new.type.element or new.type).is_composite and new.name not in retyped
+def kept_sources(step: DdlStatement, old: Table, new: Table) -> tuple[Source, ...]:
+    """The sources of the columns that a step keeps. Their values follow the new labels and fields of their types.
 
-
-def _relabelling(old: Table, new: Table, renamed: Mapping[str, str]) -> RowChange:
-    """The function that gives the values of enum types their places in the new form of these, under the names that
-    labels have now.
+    A step does only one of adding, dropping and renaming columns. CASCADE can change their types at the same time.
     """
-    changed = {at: c.type for at, c in enumerate(new.columns) if c.type != old.columns[at].type}
+    action = step.action if isinstance(step, AlterType) else None
+    renamed = {action.label: action.new_label} if isinstance(action, RenameLabel) else {}
 
-    return lambda row: tuple(
-        relabelled(changed[at], one, renamed) if at in changed else one for at, one in enumerate(row)
-    )
+    def source(at: int, column: Column) -> Source:
+        at = old.column_index(column.name) if len(new.columns) < len(old.columns) else at
+        may_follow = action is not None or (column.type.element or column.type).is_composite
+        return Source(at, labels=renamed if may_follow and column.type != old.columns[at].type else None)
+
+    return tuple(map(source, range(len(old.columns)), new.columns))
 
 
 def _parts(statement: DdlStatement, old: Table, new: Table) -> list[tuple[str | int, SqlType]] | None:
-    """Where the values of the new columns come from; None if the old ones stay as they are."""
+    """Where the values of the new columns come from; None if they need no expression."""
     if using := {action.name: action.using for action in type_changes(statement)}:
         return [(using.get(c.name) or at, c.type) for at, c in enumerate(new.columns)]
-    if len(old.columns) == len(new.columns):
+    if len(new.columns) <= len(old.columns):
         return None
     return [(old.column_index(c.name) if old.has_column(c.name) else _first_value(c), c.type) for c in new.columns]
 

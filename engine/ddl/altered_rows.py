@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.engine.ddl.alterations import (
     first_values,
-    has_changed_fields,
+    kept_sources,
     regenerated_columns,
     row_change,
     type_changes,
@@ -60,16 +60,10 @@ from exdbsql.engine.txn.rebuilds import (
 )
 from exdbsql.engine.txn.row_mapping import RowMapping, Source
 from exdbsql.schema.changes.composite_changes import drops_attributes
-from exdbsql.schema.changes.relabelling import key_relabelling
+from exdbsql.schema.changes.relabelling import key_relabelling, loses_fields
 from exdbsql.schema.errors import DataError, DdlNotSupportedError, IntegrityError
 from exdbsql.schema.memory.gc_untracking import untrack_each, untrack_nested
-from exdbsql.schema.model.ddl_statements import (
-    AlterTable,
-    AlterType,
-    DdlStatement,
-    NamespaceStatement,
-    RenameLabel,
-)
+from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, NamespaceStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.expressions import referenced_columns
@@ -140,6 +134,17 @@ class Action:
             one.name for one in changes if self.new.column(one.name).key_rule != self.old.column(one.name).key_rule
         }
         return retyped - self.widened_columns | rekeyed
+
+    @property
+    def columns_losing_fields(self) -> set[str]:
+        """The columns whose composite values lose fields. The origin computes them, because mappings go by position."""
+        kept = (one for one in self.new.columns if self.old.has_column(one.name))
+        return {one.name for one in kept if loses_fields(self.old.column(one.name).type, one.type)}
+
+    @property
+    def alters_types(self) -> bool:
+        """Whether the action is ALTER TYPE, or drops a field by CASCADE. Any expression may then have a new result."""
+        return isinstance(self.statement, AlterType) or bool(self.columns_losing_fields)
 
     @property
     def widened_columns(self) -> set[str]:
@@ -510,28 +515,20 @@ def _checked_change(action: Action, transaction: "Transaction", step: RowMapping
 
 def _sources(action: Action, transaction: "Transaction") -> tuple[Source, ...]:
     """Where the values of the new columns come from, in terms of the row before this action."""
-    statement, old, new = action.statement, action.old, action.new
-    if isinstance(statement, AlterType):
-        change = statement.action
-        renamed = {change.label: change.new_label} if isinstance(change, RenameLabel) else {}
-        return tuple(
-            Source(at, is_computed=True)
-            if (column.generated is not None and not action.rows_differ)
-            or (drops_attributes(statement) and column.type != old.columns[at].type)
-            else Source(at, labels=None if column.type == old.columns[at].type else renamed)
-            for at, column in enumerate(new.columns)
-        )
-    if len(old.columns) == len(new.columns):
-        retyped, scales = action.retyped_columns, action.new_scales
-        follows = {at for at, column in enumerate(new.columns) if has_changed_fields(old.columns[at], column, retyped)}
-        return tuple(
-            Source(at, labels={}, scale=scales[column.name])
-            if column.name in scales
-            else Source(at, labels={} if at in follows else None, is_computed=column.name in retyped)
-            for at, column in enumerate(new.columns)
-        )
+    old, new, scales = action.old, action.new, action.new_scales
+    computed = action.retyped_columns | action.columns_losing_fields
+    if action.alters_types and not action.rows_differ:
+        computed |= {column.name for column in new.columns if column.generated is not None}
+    kept = (
+        Source(source.position, labels={}, scale=scales[name])
+        if name in scales
+        else Source(source.position, is_computed=True)
+        if name in computed
+        else source
+        for name, source in zip(new.column_names, kept_sources(action.statement, old, new), strict=False)
+    )
     added = _added_sources(action, transaction) if len(new.columns) > len(old.columns) else {}
-    return tuple(added[name] if name in added else Source(old.column_index(name)) for name in new.column_names)
+    return *kept, *added.values()
 
 
 def _added_sources(action: Action, transaction: "Transaction") -> dict[str, Source]:
@@ -570,7 +567,7 @@ def _reading_computed(action: Action, indexes: Iterable[IndexDef]) -> list[Index
     """The existing indexes whose values an action may change. An added column is in none of them."""
     retyped = action.retyped_columns
     if not retyped:
-        return list(indexes) if isinstance(action.statement, AlterType) else []
+        return list(indexes) if action.alters_types else []
     has_generated = any(column.generated is not None for column in action.new.columns)
     return [
         index

@@ -25,12 +25,18 @@ def relabelled(sql_type: SqlType, value: Any, renamed: Mapping[str, str]) -> Any
         )
     if isinstance(sql_type, Composite):
         shape = sql_type.shape
-        if len(value) > len(
-            shape.names
-        ):  # Only the origin converts for DROP ATTRIBUTE, so no other change is mixed in.
+        if len(value) > len(shape.names):  # The origin removes fields at once, so no other change is mixed in.
             value = [value[value.names.index(name)] for name in shape.names]
         return shape(*(relabelled(kind, part, {}) for kind, part in zip_longest(shape.types, value)))
     return sql_type.parse(renamed.get(value.label, value.label)) if sql_type.is_enum else value
+
+
+def loses_fields(old: SqlType, new: SqlType) -> bool:
+    """Whether `new` is a version of `old` with fewer fields at some depth."""
+    old, new = old.element or old, new.element or new
+    if not (isinstance(old, Composite) and isinstance(new, Composite) and old.name == new.name):
+        return False
+    return len(new.members) < len(old.members) or any(map(loses_fields, old.shape.types, new.shape.types))
 
 
 def key_relabelling(source: Table, target: Table) -> Callable[[Any], Any] | None:

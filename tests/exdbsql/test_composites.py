@@ -1,6 +1,6 @@
 """Composite values in the Python driver, in storage and on other nodes."""
 
-from contextlib import closing
+from contextlib import closing, nullcontext
 from datetime import date
 from decimal import Decimal
 
@@ -10,7 +10,7 @@ import exdbsql
 from exdbsql.schema.types import codec
 from exdbsql.schema.types.composite_types import MAX_NESTING
 
-from .durable import opened
+from .durable import opened, state_after_crash, state_of
 
 TYPES = [
     "CREATE TYPE mood AS ENUM ('sad', 'ok')",
@@ -220,3 +220,67 @@ def test_stored_values_do_not_move_to_other_fields(create, alter, user):
     con.execute(f"DROP {user.split()[1]} z")
     con.execute(f"ALTER {alter}")
     con.close()
+
+
+WITH_EXTENSION = [
+    "CREATE SCHEMA s",
+    "CREATE ROLE installer SUPERUSER",
+    "SET ROLE installer",
+    "CREATE EXTENSION citext SCHEMA s",
+    "RESET ROLE",
+    "CREATE TYPE p AS (a int, b s.citext, c int)",
+    "CREATE TYPE nest AS (ps p[])",
+]
+DROP_EXTENSION = "DROP EXTENSION citext CASCADE"
+DROP_ATTRIBUTE = "ALTER TYPE p DROP ATTRIBUTE b CASCADE"
+INSERT_FIELDS = "INSERT INTO u (x, n, z) SELECT x, ROW(ARRAY[x])::nest, 4 FROM (SELECT (1, 'b', 3)::p AS x) one"
+READ_FIELDS = "SELECT (x).c, (n).ps[1].c, z FROM u"
+
+
+def with_fields(con, kind="", options=""):
+    columns = "y s.citext GENERATED ALWAYS AS ((x).b) STORED, x p, n nest, z int"
+    run(con, *WITH_EXTENSION, f"CREATE {kind} TABLE u ({columns}) {options}", INSERT_FIELDS)
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("kind", ["", "TEMP", "LOCAL"])
+@pytest.mark.parametrize(
+    "drop", [DROP_EXTENSION, DROP_ATTRIBUTE, "DROP SCHEMA s CASCADE", "DROP OWNED BY installer CASCADE"]
+)
+def test_one_statement_drops_a_column_and_a_field(con, drop, kind):
+    with_fields(con, kind)
+    run(con, "BEGIN", INSERT_FIELDS, drop, "COMMIT")
+    assert con.execute(READ_FIELDS).fetchall() == [(3, 3, 4)] * 2
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("storage", ["memory", "disk"])
+@pytest.mark.parametrize("drops", [[DROP_EXTENSION], [DROP_ATTRIBUTE], ["ALTER TABLE u DROP y", DROP_EXTENSION]])
+def test_recovery_replaces_a_field(tmp_path, drops, storage):
+    exdbsql.connect(tmp_path / "db").close()
+    with closing(opened(tmp_path / "db")) as database, closing(database.connect()) as con:
+        with_fields(con, options=f"WITH (storage = {storage})")
+        run(con, "BEGIN", *drops, "ALTER TYPE p ADD ATTRIBUTE d int", "COMMIT")
+        assert con.execute(READ_FIELDS).fetchall() == [(3, 3, 4)]
+        assert state_after_crash(tmp_path / "db") == state_of(database)
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("kind", ["REPLICATED", "LOCAL"])
+@pytest.mark.parametrize("drop", [DROP_EXTENSION, DROP_ATTRIBUTE])
+def test_a_cluster_drops_a_field_only_from_replicated_rows(nodes, drop, kind):
+    first, second = (node.connect() for node in nodes[:2])
+    with_fields(first, kind)
+    run(second, INSERT_FIELDS)
+    with pytest.raises(exdbsql.DdlNotSupportedError) if kind == "LOCAL" else nullcontext():
+        first.execute(drop)
+    assert set(second.execute(READ_FIELDS)) == {(3, 3, 4)}
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("key", ["UNIQUE", "PRIMARY KEY"])
+def test_keys_must_differ_without_a_dropped_field(con, key):
+    run(con, *WITH_EXTENSION, f"CREATE TABLE u (x p {key})", "INSERT INTO u VALUES ((1, 'a', 3)), ((1, 'b', 3))")
+    con.execute("BEGIN")
+    with pytest.raises(exdbsql.IntegrityError):
+        con.execute(DROP_EXTENSION)
