@@ -16,7 +16,7 @@ from exdbsql.schema.changes.temporary_objects import merged_dictionary
 from exdbsql.schema.changes.uses import terms_for, views_reading
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.ddl_statements import DdlStatement, DropView
+from exdbsql.schema.model.ddl_statements import DdlStatement, DropDatabase, DropView
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import Entry, changed_entries, parts_of, value_of, with_entries
 from exdbsql.schema.model.refs import Changes, Ref
@@ -52,6 +52,8 @@ def affected_entries(own: Dictionary, before: Dictionary, after: Dictionary) -> 
 
 def with_own_ddl(own: Dictionary, below: Dictionary, statement: DdlStatement) -> Dictionary:
     """The temporary objects after a statement of their session, which may be about any object that it sees."""
+    if isinstance(statement, DropDatabase):  # It is another database, but their edges lead to its extensions too.
+        return own
     merged = merged_dictionary(below, own).with_ddl(statement)
     parts = (*TEXT_PARTS, "sequences", "comments")
     entries: list[Entry] = [(part, key) for part in parts for key in getattr(own, part)]

@@ -160,3 +160,13 @@ def test_a_temporary_table_keeps_the_extension_of_any_database(database):
             assert failure(other, "DROP EXTENSION hstore").sqlstate == "2BP01"
             assert run(other, "DROP EXTENSION hstore CASCADE; TABLE t") == [(1,)]
         assert run(first, "SELECT h FROM kept") == []
+
+
+def test_a_temporary_table_outlasts_the_extension_of_another_database(database):
+    with closing(database.connect()) as first:
+        first.autocommit = True
+        run(first, "CREATE DATABASE d; CREATE EXTENSION citext; CREATE TEMP TABLE t AS SELECT 1, 'a'::citext")
+        with closing(database.connect(database="d")) as other:
+            other.autocommit = True
+            run(other, "CREATE EXTENSION citext")
+        assert run(first, "DROP DATABASE d; SELECT t::text FROM t") == [("(1,a)",)]
