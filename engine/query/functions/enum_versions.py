@@ -1,7 +1,7 @@
 """Converts values between two versions of an enum type. A running routine or a temporary table can outlive ALTER TYPE.
 
 Labels are never removed or reordered. Versions with equally many labels therefore agree in their positions. Others are
-matched by label.
+matched by label. So is a type that has taken over the name of another.
 """
 
 from functools import partial
@@ -25,15 +25,24 @@ def _present_type(dictionary: Dictionary, kind: SqlType) -> SqlType:
     if kind.is_enum:
         note_names(kind.name)
         found = dictionary.types.get(kind.name, kind)
-        return found if found.is_enum else kind
+        lacks_labels = not set(kind.labels or ()).issubset(found.labels or ())
+        return found if found.is_enum and not (lacks_labels and _is_successor(dictionary, kind.name)) else kind
     if is_user_defined(kind):
         return with_parts(kind, partial(_present_type, dictionary))
     return record_of((name, _present_type(dictionary, one)) for name, one in kind.attributes or ())
 
 
+def _is_successor(dictionary: Dictionary, name: str) -> bool:
+    """Whether a type may have got its name from another, while none of its own labels was renamed."""
+    oid_of, kind = dictionary.oid_of, dictionary.types.get(name)
+    if kind is None or (seed := oid_of.owner_seed(name)) == name:
+        return False
+    return all(oid_of.seed("label", seed, label) == label for label in kind.labels or ())
+
+
 def in_present_version(dictionary: Dictionary, value: Expr) -> Expr:
     """A value as one of its `_present_type`."""
-    return in_version(value, _present_type(dictionary, value.known_type))
+    return in_version(dictionary, value, _present_type(dictionary, value.known_type))
 
 
 def are_versions(one: SqlType | None, other: SqlType | None) -> bool:
@@ -41,20 +50,23 @@ def are_versions(one: SqlType | None, other: SqlType | None) -> bool:
     return bool(one and other and (one.element or one).is_enum and one.name == other.name and one != other)
 
 
-def in_version(value: Expr, target: SqlType) -> Expr:
+def in_version(dictionary: Dictionary, value: Expr, target: SqlType) -> Expr:
     """A value as one of another version of its type. A label that this version lacks raises 22P02."""
     if value.type == target:
         return value
-    converted = partial(_converted, value.known_type, target)
+    successors = {one.name for one in target.scalar_types if one.is_enum and _is_successor(dictionary, one.name)}
+    converted = partial(_converted, successors, value.known_type, target)
     return Call(target, value.nullable, "cast", "in_version({0})", (value,), names=(("in_version", converted),))
 
 
-def _converted(old: SqlType, new: SqlType, value: Any) -> Any:
+def _converted(successors: set[str], old: SqlType, new: SqlType, value: Any) -> Any:
     if value is None or old == new:
         return value
     if old.element and new.element:
-        return map_array(value, partial(_converted, old.element, new.element))
+        return map_array(value, partial(_converted, successors, old.element, new.element))
     if old.labels is not None and new.labels is not None:
-        has_position = value.position < len(new.labels) == len(old.labels)
+        has_position = value.position < len(new.labels) == len(old.labels) and new.name not in successors
         return new.parse(new.labels[value.position] if has_position else value.label)
-    return shape_of(new)(*map(_converted, shape_of(old).types, shape_of(new).types, value)) if old.attributes else value
+    if not old.attributes:
+        return value
+    return shape_of(new)(*map(partial(_converted, successors), shape_of(old).types, shape_of(new).types, value))

@@ -434,7 +434,7 @@ def assigned(context: StatementContext, node: syntax.Node | None, arg: Expr, tar
     if source == target:
         return arg
     if are_versions(source, target):
-        return in_version(arg, target)
+        return in_version(context.dictionary, arg, target)
     if source.name != target.name:
         arg = convert(arg, target)
     return apply_modifiers(arg, target, explicit=False)

@@ -425,6 +425,17 @@ def test_a_waiting_call_follows_a_renamed_label(s):
     assert s.run(s.one, "SELECT m::text FROM moods") == [("z",), ("z",)]
 
 
+@pytest.mark.parametrize("labels", ["'b', 'a'", "'b', 'c'"])
+def test_a_variable_keeps_its_label_when_another_type_takes_the_name(s, labels):
+    s.run(s.one, "CREATE TYPE e AS ENUM ('a', 'b')")
+    migration = f"ALTER TYPE e RENAME TO former; CREATE TYPE e AS ENUM ({labels})"
+    s.define(
+        "FUNCTION f() RETURNS text",
+        f"DECLARE x e := 'a'; l e[] := '{{a}}'; BEGIN {migration}; RETURN concat(x, l); END",
+    )
+    assert s.run(s.one, "SELECT f()") == [("a{a}",)]
+
+
 def test_a_temporary_table_with_an_old_label_meets_a_permanent_one(s):
     s.run(s.one, "CREATE TYPE e AS ENUM ('a', 'b')", "CREATE TABLE moods (m e)", "INSERT INTO moods VALUES ('a')")
     s.run(s.one, "CREATE TEMP TABLE u AS TABLE moods")
