@@ -8,7 +8,7 @@ from exdbsql.engine.query.bound.explicit import explicit_text
 from exdbsql.engine.query.bound.printer import Printer, dotted
 from exdbsql.engine.query.semantics.scope import Source
 from exdbsql.schema.bound.edges import Edge
-from exdbsql.schema.bound.refs import database_of
+from exdbsql.schema.bound.refs import database_of, whole_of
 from exdbsql.schema.changes.dependents import bound_texts, printed_for
 from exdbsql.schema.changes.uses import counts
 from exdbsql.schema.lexer.identifiers import quote_name
@@ -30,10 +30,21 @@ def _bound_texts(current: AnyFunction, texts: object, before: Dictionary, change
 
 @STARTUP.replaces(counts)
 def _counts(_: AnyFunction, dictionary: Dictionary, edge: Edge) -> bool:
-    """A text depended on no schema, and only on the columns that it followed."""
-    if edge.text and edge.used.kind == "column":
-        return _was_followed(BoundDefinition(edge.text, dictionary), Changes(reshaped={edge.used.name}))
-    return not (edge.text and edge.used.kind == "schema")
+    """Whether the release knew an edge. CASCADE must leave the same definitions, even those that no longer bind."""
+    text, (kind, name, _member) = edge.text, edge.used
+    if text is None or text.place == "filter":
+        return True
+    if kind == "column":
+        is_field_in_body = text.place == "body" and name in dictionary.types
+        return not is_field_in_body and _was_followed(BoundDefinition(text, dictionary), Changes(reshaped={name}))
+    if whole_of(dictionary, edge.used).kind != "relation":
+        return kind != "schema"
+    if name in dictionary.indexes:
+        return False
+    if text.place == "query":
+        return kind != "type"
+    is_code = text.place in ("argument", "body", "condition", "policy")
+    return is_code or (text.place == "default" and name in dictionary.sequences)
 
 
 @STARTUP.replaces(printed_for)

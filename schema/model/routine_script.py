@@ -9,11 +9,12 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from exdbsql.schema.lexer.stored_names import sibling_name
-from exdbsql.schema.model.dependencies import structural_terms, textual_terms
+from exdbsql.schema.model.dependencies import routine_constant_term, structural_terms, textual_terms
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.partition_members import row_triggers
 from exdbsql.schema.model.policy_printer import row_security_sql
+from exdbsql.schema.model.references import references_in
 from exdbsql.schema.model.routine_printer import (
     create_routine_sql,
     routine_comment_sql,
@@ -80,7 +81,9 @@ def _without_cycle(dictionary: Dictionary, routine: Routine) -> Routine:
     if routine.body_form == "string":
         return routine
     terms = textual_terms("routines", routine.name, (replace(routine, arguments=()),))
-    is_dependent = any(word != "routine" or name in dictionary.routines for word, name in terms)
+    # Releases had no terms for these constants, and the digest must not change.
+    ignored = {routine_constant_term(one.parts[-1]) for one in references_in(routine.body) if one.kind == "routine"}
+    is_dependent = any(word != "routine" or name in dictionary.routines for word, name in set(terms) - ignored)
     return replace(routine, body="", body_form="string") if is_dependent else routine
 
 

@@ -4,6 +4,7 @@ import pytest
 import released
 
 from exdbsql.database.startup_schema import load_startup_schema
+from exdbsql.schema.ddl.files import canonical
 
 TYPES = (
     *("char(2)", "bpchar", "varchar(3)", "numeric(4, 1)", "numeric(4)", "timestamp(0)", "timestamptz(1)", "time(2)"),
@@ -74,9 +75,33 @@ STRINGS = """
     ALTER DOMAIN moment ADD CHECK (VALUE > '2019-01-01');
 """
 
+CASCADES = """
+    CREATE SCHEMA s;
+    CREATE TYPE s.e AS ENUM ('a');
+    CREATE TABLE s.t (id serial);
+    CREATE INDEX i ON s.t (id);
+    CREATE FUNCTION s.f() RETURNS int RETURN 1;
+    CREATE TYPE pair AS (n int, e s.e);
+    CREATE TABLE kept (e s.e, n int DEFAULT s.f() CHECK (n < nextval('s.t_id_seq')), r int DEFAULT 's.t'::regclass::int);
+    CREATE VIEW of_index AS SELECT 's.i'::regclass::int AS n;
+    CREATE VIEW of_row AS SELECT NULL::s.t IS NULL AS n;
+    CREATE FUNCTION of_field(x pair) RETURNS bool RETURN (x).e IS NULL;
+    CREATE FUNCTION of_routine() RETURNS int RETURN 'of_field'::regproc::int;
+    DROP SCHEMA s CASCADE;
+"""
+
+
+def test_nodes_of_both_releases_start_with_one_version():
+    """The script itself may count its versions differently, because a node starts from the canonical definitions."""
+    code = "exdbsql.init_runtime(); print(exdbsql.api.canonical(exdbsql.load_dictionary(sys.argv[1])).version)"
+    former = released.run(code, CASCADES, commit=released.LEVEL_3_COMMIT)
+    assert canonical(load_startup_schema(CASCADES)).version == int(former)
+
 
 @pytest.mark.parametrize(
-    "schema", [SCHEMA, MIGRATIONS, INDIRECT, STRINGS], ids=["types", "migrations", "indirect", "strings"]
+    "schema",
+    [SCHEMA, MIGRATIONS, INDIRECT, STRINGS, CASCADES],
+    ids=["types", "migrations", "indirect", "strings", "cascades"],
 )
 def test_later_corrections_change_no_definition(schema):
     code = "exdbsql.init_runtime(); print(exdbsql.load_dictionary(sys.argv[1]).to_sql(), end='')"
