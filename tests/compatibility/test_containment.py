@@ -116,6 +116,7 @@ def test_the_optional_fields_that_level_1_lacks():
         *exclusions,
         *others,
         *("Call.database", "Call.json", "Call.overload", "TableRef.sample"),
+        *("Operator.overload", "Prefix.overload", "Quantified.overload"),
         *(f"{name}.{field}" for name in ("View", "SetViewOptions") for field in ("check_option", "defaults")),
         "IndexColumn.ignores_padding",
         *("Collate.schema", "Column.key_rule", "IndexColumn.collation", "IndexColumn.key_rule"),

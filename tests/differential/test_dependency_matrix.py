@@ -124,7 +124,8 @@ CASES = {
     ),
 }  # fmt: skip
 
-# The objects whose rows in pg_depend differ. Each depends on the same object indirectly.
+# The objects whose rows in pg_depend differ. Each depends on the same object indirectly, which orders a dump.
+# A view's column has the base type of a domain, so PostgreSQL cannot replace the stand-in that pg_dump creates for a cycle.
 OTHER_ROWS = {
     "domain": ["column c of materialized view a_stored", "column c of view a_column"],
     "collation": ["index host_c_idx", "type a_domain[]"],
