@@ -125,7 +125,8 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
         )
         _check_rows(database, schema_change, placed, transaction, transaction)
         database.check_rewrite(schema_change.dropped, schema_change.added, placed)
-        dots = new_dots(database.origin, placed, database.clock_us(), database.has_level_4, schema_change.added)
+        predecessors = {new: old for old, (new, _) in schema_change.rebuilt_tables.items()}
+        dots = new_dots(database.origin, placed, database.clock_us(), database.has_level_4, predecessors)
         redo, version = database.redo, -1
         is_written, builds = redo is None, transaction.builds
         role = transaction.given_values.session_user

@@ -31,6 +31,7 @@ from exdbsql.engine.txn.row_mapping import RowMapping
 from exdbsql.schema.changes.relabelling import former_keys, key_relabelling
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import REPLICATED, IndexDef, Table
 from exdbsql.schema.types.codec import pack
 
@@ -39,6 +40,7 @@ Verifies = Callable[[StoredTable, Dictionary, TableChange], bool]
 
 
 _SPILLED_LOCALLY: Final[Writes] = {}
+"""A marker, which is compared by identity. It has no keys, because the new table omits no row."""
 
 
 def as_unlogged(writes: Collection[Key]) -> Writes:
@@ -130,11 +132,23 @@ def altered_store(
 def _takes_batch(store: StoredTable, old: StoredTable, mapping: RowMapping, inherited: Inherited, count: int) -> bool:
     """Whether a replacement should inherit all rows, and let `count` spilled writes overwrite some of them.
 
-    The overwritten rows must fit its types, as they do if it has a `former`. A copy is faster if few rows remain.
-    The dots of counters depend on the overwritten rows, which a commit would not see here but its replay would.
+    A copy is faster if few rows remain. The dots of counters depend on the overwritten rows, which a commit would not
+    see here but its replay would.
     """
-    is_instant = mapping.projection(old.definition) is not None and all(inherited.values()) and store.former is not None
-    return is_instant and old.is_on_disk and 2 * count < old.count() and not store.definition.counters
+    is_instant = mapping.projection(old.definition) is not None and all(inherited.values())
+    is_faster = old.is_on_disk and 2 * count < old.count()
+    return is_instant and is_faster and not store.definition.counters and _fits_old_rows(store, old, mapping)
+
+
+def _fits_old_rows(store: StoredTable, old: StoredTable, mapping: RowMapping) -> bool:
+    """Whether the indexes of a replacement compute the old entries of all rows, also of those that no DDL has checked.
+
+    An index relies on the types of its columns, which fit if the table has a `former`, and on NOT NULL.
+    """
+    before, after = (expanded(one.definition).columns for one in (old, store))
+    required = {source.position for column, source in zip(after, mapping.sources, strict=True) if column.not_null}
+    indexed = {at for index in old.indexes.values() for at in getattr(index, "inputs", index.positions)}
+    return store.former is not None and all(before[at].not_null for at in indexed & required)
 
 
 def _renamed_indexes(old: StoredTable, table: Table, made: Dictionary, inherited: Inherited) -> dict[str, Index]:

@@ -180,7 +180,10 @@ def test_early_checks_change_no_outcome_beside_ddl(count, overrides):
 def mostly_unwritten(monkeypatch):
     """Nodes 0 and 1 have their tables on disk, where an altered one inherits its rows. Node 2 copies them."""
     more = "INSERT INTO p VALUES (5, 5, 5), (6, 6, 6); INSERT INTO c VALUES (5, 5, 5), (6, 6, 6)"
-    monkeypatch.setitem(globals(), "RESET", f"{RESET}; {more}")
+    with_null = "INSERT INTO c VALUES (7, 5, NULL); CREATE INDEX ON c (coalesce(b, 0))"
+    requiring = "DELETE FROM c WHERE id = 7; ALTER TABLE c ALTER b SET NOT NULL", "INSERT INTO c VALUES (8, 5, NULL)"
+    monkeypatch.setitem(globals(), "RESET", f"{RESET}; {more}; {with_null}")
+    monkeypatch.setitem(globals(), "RIVALS", [*RIVALS, requiring, requiring[::-1]])
     return options()
 
 
@@ -196,8 +199,11 @@ def test_inherited_rows_under_staged_writes_change_no_outcome(mostly_unwritten, 
 @pytest.mark.soak
 @pytest.mark.rocksdb
 @pytest.mark.timeout(900)
-def test_a_batch_that_misses_the_overwritten_rows_is_found(mostly_unwritten, monkeypatch):
-    monkeypatch.setattr("exdbsql.engine.mvcc.staged_batch.MaskedSpace", type(None))
+@pytest.mark.parametrize(
+    ("rule", "broken"), [("mvcc.staged_batch.MaskedSpace", type(None)), ("ddl.stores._fits_old_rows", lambda *_: True)]
+)
+def test_a_batch_that_misreads_the_overwritten_rows_is_found(mostly_unwritten, monkeypatch, rule, broken):
+    monkeypatch.setattr(f"exdbsql.engine.{rule}", broken)
     assert first_failure(range(40), lambda replica: None, **mostly_unwritten) is not None
 
 

@@ -1,6 +1,6 @@
 """Gives dots (:mod:`.dots.version_vectors`) to the rows of a commit."""
 
-from collections.abc import Callable, Container, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import TypeAlias
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -8,6 +8,7 @@ from exdbsql.engine.mvcc.dots import version_vectors
 from exdbsql.engine.mvcc.dots.tallies import Counters
 from exdbsql.engine.mvcc.dots.version_vectors import DotRun, KeyDots, commit_lineage
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.schema.changes.relabelling import former_keys
 from exdbsql.schema.distribution.hybrid_clock import next_counter
 
 StoreDots: TypeAlias = tuple[StoredTable, KeyDots | DotRun]
@@ -18,11 +19,11 @@ def new_dots(
     changes: Iterable[tuple[StoredTable, Mapping[Key, Row | None]]],
     time_us: int,
     has_lineages: Callable[[], bool],
-    rebuilt: Container[StoredTable] = (),
+    predecessors: Mapping[StoredTable, StoredTable] | None = None,
 ) -> list[StoreDots]:
     """Dots for changes made here to DISTRIBUTED tables at this time; ask before the changes are applied.
 
-    The `rebuilt` tables already lack the rows that the changes replace, so only a dot shows that a row existed.
+    A table that the same commit alters already lacks the rows that the changes replace. Its predecessor has them.
     """
     made: list[StoreDots] = []
     for store, writes in changes:
@@ -40,7 +41,7 @@ def new_dots(
         keyed: KeyDots = []
         counters = Counters(store.definition) if store.definition.counters else None
         for (key, row), former in zip(writes.items(), dots.get_many(list(writes)), strict=True):
-            if row is None and store.newest(key) is None and (former is None or store not in rebuilt):
+            if row is None and store.newest(key) is None and not (former and _had_row(store, predecessors or {}, key)):
                 continue  # came and went within the transaction
             counter += 1
             if counters is None:
@@ -50,6 +51,12 @@ def new_dots(
             keyed.append((key, dot))
         made.append((store, keyed))
     return made
+
+
+def _had_row(store: StoredTable, predecessors: Mapping[StoredTable, StoredTable], key: Key) -> bool:
+    if (old := predecessors.get(store)) is None:
+        return False
+    return any(old.newest(one) is not None for one in former_keys(old.definition, store.definition, (key,)))
 
 
 def dot_run(store: StoredTable, origin: int, first: int, writes: Mapping[Key, Row | None], lineage: int = 0) -> DotRun:

@@ -43,7 +43,7 @@ _SAMPLED_ROWS: Final = 101
 
 _COPIED_PER_WRITTEN: Final = 10
 """An altered table in memory with spilled writes is copied. With more rows for each written one, the copy must fit."""
-_ALTERED_COST: Final = 4
+_ALTERED_COST: Final = 3
 """A write to an altered table costs so many times as much, because the commit first removes the old row."""
 
 

@@ -89,6 +89,16 @@ def test_the_results_are_those_of_a_table_in_memory(tmp_path, monkeypatch, seed)
     assert results(tmp_path / "disk", ";".join(steps)) == expected
 
 
+@pytest.mark.parametrize("index", ["(coalesce(x, -1))", "(u) WHERE x IS NOT NULL", "(x NULLS FIRST)"])
+@pytest.mark.parametrize("change", ["SET NOT NULL", "TYPE required"])
+def test_overwritten_nulls_leave_no_entries_under_a_new_not_null(tmp_path, monkeypatch, index, change):
+    use_disk(monkeypatch)
+    nulls = f"CREATE DOMAIN required int NOT NULL; UPDATE p SET x = NULL WHERE id < 20; CREATE INDEX ON p {index}"
+    backfill = f"UPDATE p SET x = 0 WHERE x IS NULL; ALTER TABLE p ALTER x {change}"
+    outcome, _, (rows, _) = results(tmp_path / "db", f"{nulls}; COMMIT; BEGIN; {backfill}")
+    assert (outcome, [row[-1] for row in rows].count(0)) == (None, 19)
+
+
 def test_the_table_is_not_copied_and_the_commit_writes_no_single_row(tmp_path, monkeypatch):
     use_disk(monkeypatch)
     with opened(tmp_path / "db") as con:

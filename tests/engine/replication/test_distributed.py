@@ -252,6 +252,18 @@ def test_a_deletion_beside_ddl_outside_a_cluster_leaves_a_tombstone() -> None:
     assert rows(b, "x") == [(1, "stays", None)]
 
 
+def test_a_row_that_comes_and_goes_beside_ddl_keeps_its_old_tombstone() -> None:
+    (a,) = nodes(1)
+    put(a, "x", (1, "stays"), (2, "goes"))
+    remove(a, "x", 2)
+    tombstone, txn = a.tables["x"].distributed.get(2), a.begin()
+    writing(txn).insert(a.tables["x"], (2, "again"))
+    writing(txn).delete(a.tables["x"], 2)
+    execute_ddl(txn, "alter table x add w integer")
+    txn.commit()
+    assert a.tables["x"].distributed.get(2) == tombstone
+
+
 def unknown_to(dots, vector):
     return [one for batch in dots.batches_unknown_to(vector) for one in batch]
 
