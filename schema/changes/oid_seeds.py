@@ -3,6 +3,7 @@
 1. A statement that removes names of one kind and adds others has renamed or moved their objects. These keep their seeds.
 2. A new object gets another seed if its name would give it the OID of an existing one.
 3. The seed of a dropped object is removed.
+4. A label that gets its first name back keeps an entry. That tells renames from a type that was created again.
 """
 
 from collections.abc import Callable, Iterator
@@ -42,6 +43,8 @@ def with_seeds(before: Dictionary, made: Dictionary, statement: DdlStatement) ->
         former = _former_keys(removed, added) if may_rename and removed else {}
         kept = {key: before.oid_of.seed(*was) for key, was in former.items()}
         made = _edited(made, {key: key.name for key in removed} | kept)
+        if labels := {key: seed for key, seed in kept.items() if key.kind == "label"}:
+            made = replace(made, oids=made.oids.updated(labels))
         for key in sorted(added.keys() - former.keys()):
             while _is_taken(made, key):
                 made = _edited(made, {key: f"{made.oid_of.seed(*key)}\0{made.version}"})

@@ -2,7 +2,8 @@
 
 An OID is a hash of the object's kind and seed, so it is the same on all nodes. The seed is the stored name that the
 object had at its creation. The OIDs of members, such as constraints, also depend on the seed of their owner.
-`Dictionary.oids` has the seeds that differ from the current names (:mod:`exdbsql.schema.changes.oid_seeds`).
+`Dictionary.oids` has the seeds that differ from the current names, and those of all renamed labels
+(:mod:`exdbsql.schema.changes.oid_seeds`).
 
 Collisions are resolved only among relations.
 """
@@ -67,6 +68,11 @@ class Oids:
     def owner_seed(self, name: str) -> str:
         """The seed of a type, table or view."""
         return self._seeds.get(("type", "", name)) or self.seed("class", "", name)
+
+    def is_renamed_label(self, enum: str, label: str) -> bool:
+        """Whether a label of a type once had another name. The seed of an added label may have a suffix."""
+        seed = self._seeds.get(("label", self.owner_seed(enum), label))
+        return seed is not None and not seed.startswith(f"{label}\0")
 
     def named(self, kind: str, name: str) -> int:
         """The OID of an object in a schema, such as a collation."""

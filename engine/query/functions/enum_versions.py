@@ -1,7 +1,7 @@
 """Converts values between two versions of an enum type. A running routine or a temporary table can outlive ALTER TYPE.
 
-Labels are never removed or reordered. Versions with equally many labels therefore agree in their positions. Others are
-matched by label. So is a type that has taken over the name of another.
+Labels are never removed or reordered. Versions that differ only by RENAME VALUE therefore agree in their positions.
+All others are matched by label, because another type may have taken the name.
 """
 
 from functools import partial
@@ -15,6 +15,9 @@ from exdbsql.schema.model.search_path import note_names
 from exdbsql.schema.types.nested_types import is_user_defined, with_element, with_parts
 from exdbsql.schema.types.sql_types import SqlType, record_of
 
+_FixedLabels = list[str | None]
+"""The present labels of a type, with None for each one that was ever renamed."""
+
 
 def _present_type(dictionary: Dictionary, kind: SqlType) -> SqlType:
     """A type with the dictionary's versions of the enum types in it."""
@@ -26,18 +29,20 @@ def _present_type(dictionary: Dictionary, kind: SqlType) -> SqlType:
         note_names(kind.name)
         found = dictionary.types.get(kind.name, kind)
         lacks_labels = not set(kind.labels or ()).issubset(found.labels or ())
-        return found if found.is_enum and not (lacks_labels and _is_successor(dictionary, kind.name)) else kind
+        is_unrelated = lacks_labels and None not in _fixed_labels(dictionary, kind.name)
+        return found if found.is_enum and not is_unrelated else kind
     if is_user_defined(kind):
         return with_parts(kind, partial(_present_type, dictionary))
     return record_of((name, _present_type(dictionary, one)) for name, one in kind.attributes or ())
 
 
-def _is_successor(dictionary: Dictionary, name: str) -> bool:
-    """Whether a type may have got its name from another, while none of its own labels was renamed."""
-    oid_of, kind = dictionary.oid_of, dictionary.types.get(name)
-    if kind is None or (seed := oid_of.owner_seed(name)) == name:
-        return False
-    return all(oid_of.seed("label", seed, label) == label for label in kind.labels or ())
+def _fixed_labels(dictionary: Dictionary, name: str) -> _FixedLabels:
+    labels = dictionary.types[name].labels if name in dictionary.types else None
+    return [None if dictionary.oid_of.is_renamed_label(name, one) else one for one in labels or ()]
+
+
+def _differs_only_by_renames(labels: tuple[str, ...], fixed: _FixedLabels) -> bool:
+    return len(labels) == len(fixed) and all(one in (None, label) for label, one in zip(labels, fixed, strict=True))
 
 
 def in_present_version(dictionary: Dictionary, value: Expr) -> Expr:
@@ -54,19 +59,20 @@ def in_version(dictionary: Dictionary, value: Expr, target: SqlType) -> Expr:
     """A value as one of another version of its type. A label that this version lacks raises 22P02."""
     if value.type == target:
         return value
-    successors = {one.name for one in target.scalar_types if one.is_enum and _is_successor(dictionary, one.name)}
-    converted = partial(_converted, successors, value.known_type, target)
+    fixed = {one.name: _fixed_labels(dictionary, one.name) for one in target.scalar_types if one.is_enum}
+    converted = partial(_converted, fixed, value.known_type, target)
     return Call(target, value.nullable, "cast", "in_version({0})", (value,), names=(("in_version", converted),))
 
 
-def _converted(successors: set[str], old: SqlType, new: SqlType, value: Any) -> Any:
+def _converted(fixed: dict[str, _FixedLabels], old: SqlType, new: SqlType, value: Any) -> Any:
     if value is None or old == new:
         return value
     if old.element and new.element:
-        return map_array(value, partial(_converted, successors, old.element, new.element))
+        return map_array(value, partial(_converted, fixed, old.element, new.element))
     if old.labels is not None and new.labels is not None:
-        has_position = value.position < len(new.labels) == len(old.labels) and new.name not in successors
+        is_renamed = all(_differs_only_by_renames(one, fixed[new.name]) for one in (old.labels, new.labels))
+        has_position = is_renamed and value.position < len(new.labels)
         return new.parse(new.labels[value.position] if has_position else value.label)
     if not old.attributes:
         return value
-    return shape_of(new)(*map(partial(_converted, successors), shape_of(old).types, shape_of(new).types, value))
+    return shape_of(new)(*map(partial(_converted, fixed), shape_of(old).types, shape_of(new).types, value))

@@ -426,14 +426,24 @@ def test_a_waiting_call_follows_a_renamed_label(s):
 
 
 @pytest.mark.parametrize("labels", ["'b', 'a'", "'b', 'c'"])
-def test_a_variable_keeps_its_label_when_another_type_takes_the_name(s, labels):
+@pytest.mark.parametrize("removal", ["ALTER TYPE e RENAME TO former", "DROP TYPE e"])
+def test_a_variable_keeps_its_label_when_another_type_takes_the_name(s, removal, labels):
     s.run(s.one, "CREATE TYPE e AS ENUM ('a', 'b')")
-    migration = f"ALTER TYPE e RENAME TO former; CREATE TYPE e AS ENUM ({labels})"
+    migration = f"{removal}; CREATE TYPE e AS ENUM ({labels})"
     s.define(
         "FUNCTION f() RETURNS text",
         f"DECLARE x e := 'a'; l e[] := '{{a}}'; BEGIN {migration}; RETURN concat(x, l); END",
     )
     assert s.run(s.one, "SELECT f()") == [("a{a}",)]
+
+
+@pytest.mark.parametrize("later", [[], ["ALTER TYPE e RENAME VALUE 'x' TO 'y'"]])
+def test_a_temporary_table_keeps_its_labels_when_the_type_is_created_again(s, later):
+    s.run(s.one, "CREATE TYPE e AS ENUM ('a', 'b')", "CREATE TEMP TABLE u AS SELECT unnest('{a,b}'::e[]) AS m")
+    s.run(s.two, "DROP TYPE e", "CREATE TYPE e AS ENUM ('x', 'a')", *later, "CREATE TABLE moods (m e)")
+    assert s.run(s.one, "INSERT INTO moods SELECT m FROM u WHERE m::text = 'a' RETURNING m::text") == [("a",)]
+    with pytest.raises(exdbsql.DataError, match='enum e: "b"'):
+        s.run(s.one, "INSERT INTO moods TABLE u")
 
 
 def test_a_temporary_table_with_an_old_label_meets_a_permanent_one(s):
