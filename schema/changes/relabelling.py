@@ -25,7 +25,7 @@ def relabelled(sql_type: SqlType, value: Any, renamed: Mapping[str, str]) -> Any
         )
     if isinstance(sql_type, Composite):
         shape = sql_type.shape
-        if len(value) > len(shape.names):  # The origin removes fields at once, so no other change is mixed in.
+        if len(value) > len(shape.names):  # A step that drops fields renames none, so the names match.
             value = [value[value.names.index(name)] for name in shape.names]
         return shape(*(relabelled(kind, part, {}) for kind, part in zip_longest(shape.types, value)))
     return sql_type.parse(renamed.get(value.label, value.label)) if sql_type.is_enum else value

@@ -52,7 +52,7 @@ def affected_entries(own: Dictionary, before: Dictionary, after: Dictionary) -> 
 
 def with_own_ddl(own: Dictionary, below: Dictionary, statement: DdlStatement) -> Dictionary:
     """The temporary objects after a statement of their session, which may be about any object that it sees."""
-    if isinstance(statement, DropDatabase):  # It is another database, but their edges lead to its extensions too.
+    if isinstance(statement, DropDatabase):  # Temporary objects have edges to the extensions of every database.
         return own
     merged = merged_dictionary(below, own).with_ddl(statement)
     parts = (*TEXT_PARTS, "sequences", "comments")
