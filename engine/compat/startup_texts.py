@@ -1,5 +1,7 @@
 """Spells the definitions that a start-up schema alters as release 0.3.0 did, because stored data has that spelling."""
 
+from collections.abc import Container, Iterator
+
 from exdbsql.engine.compat.level import STARTUP, AnyFunction
 from exdbsql.engine.query.bound.binding import column_names
 from exdbsql.engine.query.bound.constants import routine_name_edits
@@ -7,34 +9,64 @@ from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.explicit import explicit_text
 from exdbsql.engine.query.bound.printer import Printer, dotted
 from exdbsql.engine.query.semantics.scope import Source
-from exdbsql.schema.bound.edges import Edge
+from exdbsql.schema.bound.changes import changes_of
+from exdbsql.schema.bound.edges import INTERNAL, Edge, typed_edges
 from exdbsql.schema.bound.refs import database_of, whole_of
-from exdbsql.schema.changes.dependents import bound_texts, printed_for
-from exdbsql.schema.changes.uses import counts
+from exdbsql.schema.changes.alter_changes import alter_table
+from exdbsql.schema.changes.apply import direct_effect
+from exdbsql.schema.changes.dependents import bound_texts, printed_for, without_lost
+from exdbsql.schema.changes.uses import Uses
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import tokenize
+from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import Edits, replaced
-from exdbsql.schema.model.refs import Changes
+from exdbsql.schema.model.refs import Changes, Ref
 from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.model.stored_calls import calls_in
+from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.syntax import nodes as syntax
 
 
 @STARTUP.replaces(bound_texts)
 def _bound_texts(current: AnyFunction, texts: object, before: Dictionary, changes: Changes) -> object:
-    return {place: one for place, one in current(texts, before, changes).items() if _was_followed(one, changes)}
+    found = current(texts, before, changes)
+    if any(_loses_row_type(before, one, changes.dropped) for one in changes.dropped):
+        found = {place: one for place, one in found.items() if not _is_materialized(one.stored)}
+    return {place: one for place, one in found.items() if _was_followed(one, changes)}
 
 
-@STARTUP.replaces(counts)
-def _counts(_: AnyFunction, dictionary: Dictionary, edge: Edge) -> bool:
+@STARTUP.replaces(Uses.of)
+def _edges_to(current: AnyFunction, uses: Uses, ref: Ref, gone: Container[Ref] = ()) -> Iterator[Edge]:
+    """A materialized view lost only its column with a row type. An INTERNAL edge does not spread to the whole view."""
+    known = uses.dictionary
+    for edge in current(uses, ref, gone):
+        if _loses_row_type(known, edge.user, gone) and known.tables[edge.user.name].query:
+            yield edge._replace(kind=INTERNAL)
+        elif _was_known(known, edge, gone):
+            yield edge
+    yield from edges_to_key(known, ref)
+
+
+def edges_to_key(dictionary: Dictionary, ref: Ref) -> Iterator[Edge]:
+    """Up to release 0.3.0, a foreign key depended on every constraint on the referenced columns."""
+    if ref.kind == "relation" and (parent := dictionary.table_of_key(ref.name)):
+        columns = next(set(one.columns) for one in parent.unique_keys if one.name == ref.name)
+        for child, key in dictionary.referencing(parent.name):
+            if set(key.parent_columns) == columns:
+                yield Edge(Ref("constraint", child.name, key.name), ref)
+
+
+def _was_known(dictionary: Dictionary, edge: Edge, gone: Container[Ref]) -> bool:
     """Whether the release knew an edge. CASCADE must leave the same definitions, even those that no longer bind."""
     text, (kind, name, _member) = edge.text, edge.used
     if text is None or text.place == "filter":
         return True
     if kind == "column":
+        if _is_materialized(text) and _loses_row_type(dictionary, edge.used, gone):
+            return False
         is_field_in_body = text.place == "body" and name in dictionary.types
         return not is_field_in_body and _was_followed(BoundDefinition(text, dictionary), Changes(reshaped={name}))
     if whole_of(dictionary, edge.used).kind != "relation":
@@ -45,6 +77,31 @@ def _counts(_: AnyFunction, dictionary: Dictionary, edge: Edge) -> bool:
         return kind != "type"
     is_code = text.place in ("argument", "body", "condition", "policy")
     return is_code or (text.place == "default" and name in dictionary.sequences)
+
+
+@STARTUP.replaces(direct_effect)
+def _direct_effect(current: AnyFunction, before: Dictionary, statement: DdlStatement) -> object:
+    """ALTER TABLE ignored the views that name a sequence or an index that it dropped."""
+    if type(statement) is not AlterTable:
+        return current(before, statement)
+    if (made := alter_table(before, statement)) is before:
+        return made
+    changes = changes_of(before, made, statement)
+    lost = {one for one in changes.dropped if one.kind == "relation"}
+    return without_lost(before, made, changes, lambda edge: not (edge.user.kind == "rule" and edge.used in lost))
+
+
+def _is_materialized(text: StoredText) -> bool:
+    return text.place == "query" and isinstance(text.owner, Table)
+
+
+def _loses_row_type(dictionary: Dictionary, ref: Ref, gone: Container[Ref]) -> bool:
+    """Whether an object is a column of a remaining table, and has the row type of a dropped one."""
+    table = dictionary.tables.get(ref.name)
+    if ref.kind != "column" or table is None or not table.has_column(ref.member) or Ref("relation", ref.name) in gone:
+        return False
+    edges = typed_edges(ref, table.column(ref.member).type, None)
+    return any(Ref("relation", one.used.name) in gone for one in edges)
 
 
 @STARTUP.replaces(printed_for)

@@ -158,11 +158,12 @@ def _table_edges(dictionary: Dictionary, table: Table) -> Edges:
 
 
 def _foreign_key_edges(dictionary: Dictionary, own: Ref, key: ForeignKey) -> Edges:
-    """A foreign key does not record its index. It needs the constraints on its parent's columns, or else any one index."""
+    """A foreign key does not record its index. It needs the first constraint that fits, or else any one index."""
     parent, columns = dictionary.tables[key.parent], set(key.parent_columns)
     yield from _belongs_to(own, own.name, key.columns) + _to_columns(own, key.parent, key.parent_columns)
-    yield from (Edge(own, Ref("relation", one.name)) for one in parent.unique_keys if set(one.columns) == columns)
-    if not has_unique_key(parent, columns):
+    if unique := next((one for one in parent.certain_keys if set(one.columns) == columns), None):
+        yield Edge(own, Ref("relation", unique.name))
+    else:
         indexes = (one for one in dictionary.indexes_of(key.parent) if has_unique_key(parent, columns, [one]))
         serving = tuple(Ref("relation", one.name) for one in indexes)
         yield from (Edge(own, one, substitutes=serving) for one in serving)

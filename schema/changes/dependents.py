@@ -11,7 +11,7 @@ A definition that did not bind before follows only the stored names in its text.
 follow its columns in ALTER TABLE, like its keys.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Final, NamedTuple
@@ -128,11 +128,13 @@ def _is_kept(made: Dictionary, edge: Edge) -> bool:
     return edge.text is not None and place_of(*entry, edge.text, Changes()) in _texts_at(made, [entry], Changes())
 
 
-def without_lost(before: Dictionary, made: Dictionary, changes: Changes) -> Dictionary:
+def without_lost(
+    before: Dictionary, made: Dictionary, changes: Changes, follows: Callable[[Edge], bool] = lambda edge: True
+) -> Dictionary:
     """`made` without the texts that use what ALTER has dropped, and their dependents. Raises 2BP01 without CASCADE."""
 
     def remains(edge: Edge) -> bool:
-        return _is_kept(made, edge) if edge.text else edge.used not in changes.dropped
+        return follows(edge) and (_is_kept(made, edge) if edge.text else edge.used not in changes.dropped)
 
     uses = Uses(before)
     for ref in sorted(changes.restricted if changes.cascades else changes.dropped):

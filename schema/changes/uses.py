@@ -43,12 +43,13 @@ class Uses:
         self.owners: dict[Ref, Ref] = {}
         self._edges: dict[tuple[Entry, bool], dict[Ref, list[Edge]]] = {}
 
+    @overridable
     def of(self, ref: Ref, gone: Container[Ref] = ()) -> Iterator[Edge]:
         """The edges to an object, its columns and its types. They may lack those from the users of tables in `gone`."""
         known = self.dictionary
         entries, binds = self._candidates(ref, gone)
         for entry in sorted(one for one in {entry_of(known, ref), *entries} if one[0] in EDGE_PARTS):
-            yield from (one for one in self._read(entry, binds and self._binds).get(ref, ()) if counts(known, one))
+            yield from self._read(entry, binds and self._binds).get(ref, ())
         if ref.kind == "relation" and ref.name in known.tables:  # A foreign key needs all partitions of its parent.
             for parent in ancestors_of(known, known.tables[ref.name]):
                 for child, key in () if Ref("relation", parent.name) in gone else known.referencing(parent.name):
@@ -82,12 +83,6 @@ class Uses:
                 if edge.kind == INTERNAL:
                     self.owners[edge.user] = edge.used
         return self._edges[entry, binds]
-
-
-@overridable
-def counts(dictionary: Dictionary, edge: Edge) -> bool:
-    """Whether DDL respects an edge. :mod:`exdbsql.engine.compat` ignores some."""
-    return True
 
 
 def entry_of(dictionary: Dictionary, ref: Ref) -> Entry:

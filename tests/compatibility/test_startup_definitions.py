@@ -3,6 +3,8 @@
 import pytest
 import released
 
+import exdbsql
+from exdbsql import api
 from exdbsql.database.startup_schema import load_startup_schema
 from exdbsql.schema.ddl.files import canonical
 
@@ -90,6 +92,39 @@ CASCADES = """
     DROP SCHEMA s CASCADE;
 """
 
+UNNOTICED = """
+    CREATE TABLE gone (n int);
+    CREATE TABLE t (id int PRIMARY KEY, a serial, b serial, c int GENERATED ALWAYS AS IDENTITY, g gone);
+    CREATE VIEW numbers AS SELECT nextval('t_a_seq') + nextval('t_b_seq') + nextval('t_c_seq') AS n;
+    CREATE MATERIALIZED VIEW number AS SELECT nextval('t_a_seq') AS n;
+    ALTER TABLE t DROP a CASCADE;
+    ALTER TABLE t DROP b;
+    ALTER TABLE t ALTER c DROP IDENTITY;
+    ALTER TABLE t ADD UNIQUE (id);
+    CREATE TABLE child (id int REFERENCES t);
+    ALTER TABLE t DROP CONSTRAINT t_id_key CASCADE;
+    CREATE MATERIALIZED VIEW whole AS SELECT * FROM t;
+    CREATE MATERIALIZED VIEW listed AS SELECT id, g FROM t;
+    CREATE MATERIALIZED VIEW other AS SELECT id FROM t;
+    DROP TABLE gone CASCADE;
+"""
+
+
+def test_data_opens_with_a_schema_that_leaves_broken_views(tmp_path, monkeypatch):
+    code = """
+exdbsql.init_runtime(is_disk=True)
+database = exdbsql.open_database("old", exdbsql.load_dictionary(sys.argv[1]), is_disk=True, state_dir=sys.argv[2])
+con = database.connect()
+con.execute("INSERT INTO t VALUES (1, 2)")
+con.commit()
+database.close()
+"""
+    released.run(code, UNNOTICED, tmp_path, commit=released.LEVEL_3_COMMIT)
+    monkeypatch.setattr(api, "_runtime", api._runtime)
+    exdbsql.init_runtime(is_disk=True)
+    with exdbsql.open_database("old", exdbsql.load_dictionary(UNNOTICED), is_disk=True, state_dir=tmp_path) as database:
+        assert database.connect().execute("TABLE t").fetchall() == [(1, 2)]
+
 
 def test_nodes_of_both_releases_start_with_one_version():
     """The script itself may count its versions differently, because a node starts from the canonical definitions."""
@@ -100,8 +135,8 @@ def test_nodes_of_both_releases_start_with_one_version():
 
 @pytest.mark.parametrize(
     "schema",
-    [SCHEMA, MIGRATIONS, INDIRECT, STRINGS, CASCADES],
-    ids=["types", "migrations", "indirect", "strings", "cascades"],
+    [SCHEMA, MIGRATIONS, INDIRECT, STRINGS, CASCADES, UNNOTICED],
+    ids=["types", "migrations", "indirect", "strings", "cascades", "unnoticed"],
 )
 def test_later_corrections_change_no_definition(schema):
     code = "exdbsql.init_runtime(); print(exdbsql.load_dictionary(sys.argv[1]).to_sql(), end='')"

@@ -109,6 +109,12 @@ CASES = {
         "DROP TABLE s.t", "DROP TABLE s.t, child", "DROP INDEX s.i", "DROP INDEX s.t_pkey", "DROP SEQUENCE s.t_id_seq",
         *(f"ALTER TABLE s.t DROP {one}" for one in ("id", "a", "b", "up", "g", "CONSTRAINT t_pkey", "CONSTRAINT t_a_excl")),
     ),
+    "redundant keys": (
+        ("CREATE TABLE s.t (id int PRIMARY KEY, a int CONSTRAINT late UNIQUE DEFERRABLE);"
+        "ALTER TABLE s.t ADD CONSTRAINT older UNIQUE (a); ALTER TABLE s.t ADD CONSTRAINT newer UNIQUE (a), ADD UNIQUE (id)"),
+        "CREATE TABLE child (id int REFERENCES s.t, a int REFERENCES s.t (a))",
+        *(f"ALTER TABLE s.t DROP CONSTRAINT {one}" for one in ("newer", "late", "older", "t_id_key", "t_pkey")),
+    ),
     "partitions": (
         "CREATE TABLE s.t (id int PRIMARY KEY, a int) PARTITION BY LIST (id); CREATE INDEX i ON s.t (a)",
         "CREATE TABLE leaf PARTITION OF s.t DEFAULT; CREATE VIEW v AS SELECT a FROM leaf",
@@ -145,7 +151,7 @@ SELECT * FROM (
         pg_describe_object(coalesce(m.refclassid, d.refclassid), coalesce(m.refobjid, d.refobjid), d.refobjsubid)
     FROM pg_depend d LEFT JOIN members m ON (m.classid, m.objid) = (d.refclassid, d.refobjid)
     WHERE d.objid >= 16384 AND d.objid NOT IN (SELECT objid FROM members)
-) edges WHERE dependent !~ 'pg_toast|RI_Constraint|^(operator|function) [0-9]|^cast |gtrgm|ghstore|^type s.hstore'
+) edges WHERE dependent !~ 'pg_toast|(RI|Unique)_Constraint|^(operator|function) [0-9]|^cast |gtrgm|ghstore|^type s.hstore'
 """
 
 

@@ -1,8 +1,9 @@
 """What DROP knew and did at level 1. A replay must reach the version of its writer."""
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 
 from exdbsql.engine.compat.level import LEVEL_1
+from exdbsql.engine.compat.startup_texts import edges_to_key
 from exdbsql.schema.bound.changes import changes_of
 from exdbsql.schema.bound.edges import Edge
 from exdbsql.schema.bound.refs import whole_of
@@ -13,7 +14,7 @@ from exdbsql.schema.changes.dependents import without_lost
 from exdbsql.schema.changes.drops import Cascade, removed, without_owned
 from exdbsql.schema.changes.ownership import members_of
 from exdbsql.schema.changes.type_rules import tables_with_type
-from exdbsql.schema.changes.uses import Uses, counts
+from exdbsql.schema.changes.uses import Uses
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.dependencies import user_type
@@ -25,8 +26,13 @@ from exdbsql.schema.model.table import Column
 from exdbsql.schema.structures.copies import replace
 
 
-@LEVEL_1.replaces(counts)
-def _was_known(_: Callable[..., bool], dictionary: Dictionary, edge: Edge) -> bool:
+@LEVEL_1.replaces(Uses.of)
+def _edges_to(current: Callable[..., Iterator[Edge]], uses: Uses, ref: Ref, gone: object = ()) -> Iterator[Edge]:
+    yield from (one for one in current(uses, ref, gone) if _was_known(uses.dictionary, one))
+    yield from edges_to_key(uses.dictionary, ref)
+
+
+def _was_known(dictionary: Dictionary, edge: Edge) -> bool:
     """A text depended only on its types, on the relations that a query reads, and on the sequences of a default."""
     text, used = edge.text, whole_of(dictionary, edge.used)
     if text is None:

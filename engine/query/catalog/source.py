@@ -273,7 +273,8 @@ class CatalogSource(ABC):
     def referenced_index(self, key: ForeignKey) -> IndexDef | None:
         """The unique index that a foreign key refers to."""
         parent = self.dictionary.tables[key.parent]
-        unique = (index for index in self._indexes_of(parent) if index.unique and index.is_plain)
+        deferrable = {one.name for one in parent.unique_keys if one.deferrable}
+        unique = (one for one in self._indexes_of(parent) if one.unique and one.is_plain and one.name not in deferrable)
         return next((index for index in unique if set(index.column_names) == set(key.parent_columns)), None)
 
     def schema(self, stored: str) -> str:
