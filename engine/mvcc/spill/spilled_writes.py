@@ -92,6 +92,7 @@ class SpilledWrites(LargeWrites):
     staged: object = None
     open_generation: Callable[[], object] | None = None
     _listed_keys: list[Key] | None = None
+    _types: list[str] | None = None
 
     def __init__(self, spaces: Spaces, store: StoredTable | None = None, is_empty: bool = True) -> None:
         self.spaces, self.rows, self.deleted = spaces, spaces.new_space(), spaces.new_space()
@@ -108,6 +109,7 @@ class SpilledWrites(LargeWrites):
         self._unchanged: dict[int, KeySpace] = {}  # Copies share the writable handles until the first change.
         self._unfinished: list[tuple[KeySpace, list[tuple[bytes, bytes | None]]]] = []
         if store is not None:
+            self._types = _type_names(store)
             self._use_form(codec_of(store).to_wire(), store.definition.key_positions)
             for index in store.secondary_indexes():
                 if index.unique or (is_empty and spaces is not MEMORY and not store.count()):
@@ -121,6 +123,10 @@ class SpilledWrites(LargeWrites):
     def has_form_of(self, store: StoredTable) -> bool:
         """Whether the table would store these rows as the same bytes."""
         return self._form == (codec_of(store).to_wire(), tuple(store.definition.key_positions))
+
+    def has_types_of(self, store: StoredTable) -> bool:
+        """Whether the table's functions can read these rows. Types such as text and integer have the same form."""
+        return self.has_form_of(store) and self._types in (None, _type_names(store))
 
     def decode(self, datas: Iterable[bytes], columns: Columns = None) -> list[Row]:
         """Return stored rows. Values outside `columns` may be None."""
@@ -433,6 +439,10 @@ class SpilledWrites(LargeWrites):
             self._change(stored_keys, datas, rows, list(map(unpack_tuples, deleted)))
         except (TypeError, ValueError, IndexError) as problem:
             raise ProtocolError(f"invalid part of a large commit: {problem}") from problem
+
+
+def _type_names(store: StoredTable) -> list[str]:
+    return [column.type.name for column in store.definition.columns]
 
 
 def _replacing(old: Iterable[bytes], new: Iterable[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes | None]]:

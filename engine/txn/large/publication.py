@@ -123,7 +123,7 @@ def must_move(database: "EngineState", store: StoredTable, writes: SpilledWrites
     """Whether a table must move to disk before it takes the writes. The commit's DDL has `freed` some bytes."""
     if store.is_on_disk:
         return False
-    sampled = added_bytes(store, writes) if writes.has_form_of(store) else 0  # DDL may have changed the columns.
+    sampled = added_bytes(store, writes) if writes.has_types_of(store) else 0  # DDL may have changed the columns.
     least = writes.size + writes.row_count * ROW_BYTES - bytes_in_memory(store)  # A sample can miss the long rows.
     return database.placement.wants_disk(store.definition, max(sampled, least) - freed)
 

@@ -110,6 +110,20 @@ def test_the_table_is_not_copied_and_the_commit_writes_no_single_row(tmp_path, m
         assert con.execute("SELECT count(*), sum(m) FROM p").fetchall() == [(200, 8)]
 
 
+def test_an_old_snapshot_causes_no_warning_about_a_newer_index(tmp_path, monkeypatch, caplog):
+    use_disk(monkeypatch)
+    script = "DELETE FROM p WHERE id = 1; ALTER TABLE p ADD m int; CREATE INDEX ON p ((10 / (id - 1)))"
+    assert results(tmp_path / "db", script)[0] is None
+    assert "REINDEX" not in caplog.text
+
+
+def test_new_rows_are_not_measured_with_the_old_types(tmp_path, monkeypatch, caplog):
+    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 5)
+    script = "ALTER TABLE p DROP s, ADD s int; INSERT INTO p SELECT g, g, g, g, g FROM generate_series(201, 400) g"
+    assert results(tmp_path / "db", script)[0] is None
+    assert "could not estimate" not in caplog.text
+
+
 def test_a_masked_read_fills_its_batch_beyond_the_hidden_keys(tmp_path):
     keys = [bytes([one]) for one in range(20)]
     with opened(tmp_path / "db") as con:
