@@ -125,7 +125,10 @@ class SpilledWrites(LargeWrites):
         return self._form == (codec_of(store).to_wire(), tuple(store.definition.key_positions))
 
     def has_types_of(self, store: StoredTable) -> bool:
-        """Whether the table's functions can read these rows. Types such as text and integer have the same form."""
+        """Whether the table's functions can read these rows. Types such as text and integer have the same form.
+
+        Writes from a log have no types, and are only compared with their own table.
+        """
         return self.has_form_of(store) and self._types in (None, _type_names(store))
 
     def decode(self, datas: Iterable[bytes], columns: Columns = None) -> list[Row]:

@@ -167,6 +167,8 @@ class ComputedIndex(Index):
 
     def warn_of_failure(self) -> bool:
         """Report `failure` once. Return whether this call did."""
+        if not self.store.is_committed:  # A private table may have rows that the committed one has lost.
+            return False
         problem = "its expression fails for a row ({}), so queries do not use it"
         return self.failure is not None and self._warn("failure", problem.format(self.failure))
 
@@ -174,8 +176,6 @@ class ComputedIndex(Index):
         if kind in self.warnings:
             return False
         self.warnings.add(kind)
-        if not self.store.is_committed:  # A private table may have rows that the committed one has lost.
-            return True
         log.warning(
             'index "%s" of table "%s": %s. The rows may have been written before the index existed, or with other '
             "time zone, Unicode or stemmer data. All rows are kept. Correct them, and run REINDEX.",
