@@ -58,7 +58,6 @@ def stage(targets: Sequence[Target], built: Mapping[Index, Build]) -> Steps[None
     new = {index: build.space for index, build in built.items() if isinstance(build, DiskIndexBuild)}
     batches: dict[StagedBatch, SpilledWrites] = {}
     for table, writes, indexes in targets:
-        writes.list_keys()
         if _hands_over(table, writes):
             for index in indexes:
                 yield from writes.build_entries(index)

@@ -17,8 +17,8 @@ from typing import Any, Final
 
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.places import new_table
-from exdbsql.engine.mvcc.spill.spilled_writes import LISTED_BYTES, SpilledWrites
-from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS, Writes
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites, are_few
+from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.claims import add_hashes, begin_hashes
@@ -118,8 +118,7 @@ class OutgoingRows:
             writes.rejected.clear()  # Only this node has them, so they must not decide the entry (R2).
         tables = tuple(map(without_spilled_rows, write_set.tables))
         rest = WriteSet(write_set.snapshot_position, tables, write_set.read_set, write_set.waivers, write_set.stamp)
-        count, size = sum(map(len, self.tables.values())), sum(writes.size for writes in self.tables.values())
-        listed = [True] if count <= LISTED_KEYS and size <= LISTED_BYTES and self._has_level_4() else []
+        listed = [True] if are_few(self.tables.values()) and self._has_level_4() else []
         return rest.to_bytes(), [[one, *keys, deletes, *listed] for one, (keys, deletes) in self._outlines.items()]
 
 

@@ -45,7 +45,7 @@ from exdbsql.schema.types.key_encoding import encode_key
 from exdbsql.schema.types.row_encoding import RowCodec
 
 PART_BYTES: Final = 256 << 10
-LISTED_BYTES: Final = 32 << 20
+_LISTED_BYTES: Final = 32 << 20
 """The keys of larger writes are not listed, because that reads their rows."""
 _PART_ROWS: Final = 2048
 _COPIED_BYTES: Final = 8 << 20
@@ -201,9 +201,8 @@ class SpilledWrites(LargeWrites):
         return self._read_keys() if (keys := self._listed_keys) is None else iter(keys)
 
     def list_keys(self) -> None:
-        """Keep the keys in memory if the commit will list them, so that it need not read them under its lock."""
-        if len(self) <= LISTED_KEYS and self.size <= LISTED_BYTES:
-            self._listed_keys = list(yielding(self))
+        """Keep the keys in memory, so that certification need not read them under the commit lock."""
+        self._listed_keys = list(yielding(self))
 
     def _read_keys(self) -> Iterator[Key]:
         columns = frozenset(self._form[1]) if self._form and self._form[1] else None
@@ -442,6 +441,11 @@ class SpilledWrites(LargeWrites):
             self._change(stored_keys, datas, rows, list(map(unpack_tuples, deleted)))
         except (TypeError, ValueError, IndexError) as problem:
             raise ProtocolError(f"invalid part of a large commit: {problem}") from problem
+
+
+def are_few(spilled: Collection[SpilledWrites]) -> bool:
+    """Whether certification may list the keys of a commit's spilled writes."""
+    return sum(map(len, spilled)) <= LISTED_KEYS and sum(one.size for one in spilled) <= _LISTED_BYTES
 
 
 def _type_names(store: StoredTable) -> list[str]:

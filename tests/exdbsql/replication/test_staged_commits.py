@@ -85,7 +85,7 @@ def paused_load(made, monkeypatch, con, text=LOAD):
 
 @pytest.mark.parametrize("listed", [0, 2 * ROWS])
 def test_ddl_and_several_tables_commit_as_one(made, monkeypatch, listed):
-    monkeypatch.setattr(staged_rows, "LISTED_KEYS", listed)
+    monkeypatch.setattr("exdbsql.engine.mvcc.spill.spilled_writes.LISTED_KEYS", listed)
     con = made.connect(1)
     for text in (
         "BEGIN",
@@ -202,7 +202,7 @@ def test_only_real_conflicts_abort_the_commits_in_flight_beside_a_load(made, mon
 )
 @pytest.mark.parametrize("locks", ["wait", pytest.param("optimistic", marks=pytest.mark.slow)])
 def test_a_commit_survives_a_large_one_that_overtakes(made, monkeypatch, setup, rows, locks):
-    monkeypatch.setattr(staged_rows, "LISTED_KEYS", 0)
+    monkeypatch.setattr("exdbsql.engine.mvcc.spill.spilled_writes.LISTED_KEYS", 0)
     con, other, third = map(made.connect, range(3))
     for text in (setup, LOAD):
         con.execute(text)
