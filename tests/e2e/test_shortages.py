@@ -100,22 +100,22 @@ def test_another_program_fills_all_disks_and_the_nodes_restart(cluster):
     expect_rows(cluster, "memory", 13)
 
 
-def test_one_full_node_waits_and_resumes(cluster):
-    for table in TABLES:
-        victim = (cluster.leader() + (table == "disk")) % 3
-        with cluster.fault("full disk", victim):
-            assert insert(cluster, (victim + 1) % 3, table, 45) == 45
-            soon(lambda victim=victim: not cluster.is_ready(victim))
-            assert cluster.is_running(victim)
-            if table == "memory":
-                assert "waits until it can write" in cluster.log(victim)
-                cluster.processes[victim].terminate()
-                cluster.processes[victim].wait(30)
-                cluster.start(victim)
-                soon(lambda victim=victim: cluster.log(victim).count("is full") > 1)
-        cluster.wait_healthy()
-        expect_rows(cluster, table, 45)
-        cluster.sql(0, f"DROP TABLE {table}")
+@pytest.mark.parametrize("table", TABLES)
+def test_one_full_node_waits_and_resumes(cluster, table):
+    """Each table has its own cluster. The space of a dropped table could otherwise hold the new rows."""
+    victim = (cluster.leader() + (table == "disk")) % 3
+    with cluster.fault("full disk", victim):
+        assert insert(cluster, (victim + 1) % 3, table, 45) == 45
+        soon(lambda: not cluster.is_ready(victim))
+        assert cluster.is_running(victim)
+        if table == "memory":
+            assert "waits until it can write" in cluster.log(victim)
+            cluster.processes[victim].terminate()
+            cluster.processes[victim].wait(30)
+            cluster.start(victim)
+            soon(lambda: cluster.log(victim).count("is full") > 1)
+    cluster.wait_healthy()
+    expect_rows(cluster, table, 45)
 
 
 def test_a_node_with_room_refuses_writes_that_need_full_nodes(cluster):

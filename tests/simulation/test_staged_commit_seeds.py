@@ -152,10 +152,7 @@ class RehearsingMachine(StagingMachine):
     )
 
     level = large_rows.ROW_PIECES
-
-    def __init__(self, node_id):
-        super().__init__(node_id)
-        self.rehearsed = 0
+    rehearsed = 0
 
     def _transfer(self, transaction, rng):
         """Rivals also take one unique value under different keys."""
@@ -175,7 +172,7 @@ class RehearsingMachine(StagingMachine):
             if (plan := self._board.get((stage_id, len(stage.parts)))) and (index + self.node_id) % 3:
                 with suppress(Error):
                     log.rehearse(plan, Rehearsal(Builds(), self.engine.commit_lock))
-                    self.rehearsed += 1
+                    type(self).rehearsed += 1  # A restart replaces the machine.
         for store in self.engine.tables.values() if command[2:8] == b"staged" else ():
             store.check()
         return result
