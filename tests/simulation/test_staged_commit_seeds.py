@@ -324,8 +324,10 @@ def rehearsing(machine=RehearsingMachine):
 @pytest.mark.parametrize("seeds", SEEDS[1:])
 def test_rehearsals_change_no_outcome(monkeypatch, seeds):
     monkeypatch.setattr(staged_batch, "FEW_ROWS", 1)
-    worlds = (run_seed(seed, disks=seed % 2 == 1, **rehearsing()) for seed in seeds)
-    assert sum(node.machine.rehearsed for world in worlds for node in world.nodes if node.up)
+    chosen = {seed: rehearsing() for seed in seeds}
+    for seed, options in chosen.items():
+        run_seed(seed, disks=seed % 2 == 1, **options)
+    assert sum(options["machine"].rehearsed for options in chosen.values())
 
 
 @pytest.mark.soak

@@ -39,6 +39,8 @@ _IN_MEMORY_PER_DISK: Final = 12
 _VALUES_PER_DISK: Final = 48
 _BYTES_PER_DISK: Final = 4096
 """For a table in memory, so many rows or entries, and so many logged values or bytes, count as one of them."""
+_ENTRIES_PER_DOT: Final = 4
+"""In memory, the dot of a DISTRIBUTED row costs as much as so many index entries."""
 _SAMPLED_ROWS: Final = 101
 
 _COPIED_PER_WRITTEN: Final = 10
@@ -68,6 +70,8 @@ def spill_for_commit(transaction: "Transaction") -> None:
                     and _keeps_entries(store, writes)
                 ):
                     cost = rows
+                if store.distributed is not None:
+                    cost += rows * _ENTRIES_PER_DOT
                 cost //= _IN_MEMORY_PER_DISK
                 if database.in_cluster or database.redo is not None:
                     cost += rows * len(store.definition.columns) // _VALUES_PER_DISK + overlay.size // _BYTES_PER_DISK
