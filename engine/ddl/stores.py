@@ -143,7 +143,7 @@ def _takes_batch(store: StoredTable, old: StoredTable, mapping: RowMapping, inhe
 def _fits_old_rows(store: StoredTable, old: StoredTable, mapping: RowMapping) -> bool:
     """Whether the indexes of a replacement compute the old entries of all rows, also of those that no DDL has checked.
 
-    These rows fit the new types if the table has a `former`. An inherited index also relies on NOT NULL.
+    Unchecked rows fit the new types if the table has a `former`. An inherited index also relies on NOT NULL.
     """
     before, after = (expanded(one.definition).columns for one in (old, store))
     required = {source.position for column, source in zip(after, mapping.sources, strict=True) if column.not_null}

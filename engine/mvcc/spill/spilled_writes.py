@@ -46,7 +46,7 @@ from exdbsql.schema.types.row_encoding import RowCodec
 
 PART_BYTES: Final = 256 << 10
 _LISTED_BYTES: Final = 32 << 20
-"""The keys of larger writes are not listed, because that reads their rows."""
+"""A commit with more spilled bytes does not list its keys, because that reads all its rows."""
 _PART_ROWS: Final = 2048
 _COPIED_BYTES: Final = 8 << 20
 _COUNTED: Final = 32
@@ -127,7 +127,7 @@ class SpilledWrites(LargeWrites):
     def has_types_of(self, store: StoredTable) -> bool:
         """Whether the table's functions can read these rows. Types such as text and integer have the same form.
 
-        Writes from a log have no types, and are only compared with their own table.
+        Writes from a log record no type names, and are only compared with their own table.
         """
         return self.has_form_of(store) and self._types in (None, _type_names(store))
 
