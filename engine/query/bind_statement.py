@@ -6,13 +6,12 @@ from dataclasses import replace
 
 from exdbsql.engine.query.binder.changes.dml import ChangeBinder
 from exdbsql.engine.query.binder.changes.merge import bind_merge
-from exdbsql.engine.query.binder.policies import secured_change
 from exdbsql.engine.query.binder.queries.limits import without_needless_limit
-from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.binder.queries.policies import secured_change
+from exdbsql.engine.query.binder.queries.query import QueryBinder, row_binder
 from exdbsql.engine.query.binder.queries.with_clause import CommonTables
 from exdbsql.engine.query.binder.routines import routine_calls
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
-from exdbsql.engine.query.binder.system.version_check import Parts, may_read_versions
+from exdbsql.engine.query.binder.versions.version_check import Parts, may_read_versions
 from exdbsql.engine.query.definitions.code_privileges import index_requirements
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OneRow, OutputColumn, Plan, Project, output_columns, walk
@@ -26,7 +25,6 @@ from exdbsql.engine.query.rules.subqueries import flatten, inline_functions, sin
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
-from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.engine.query.statistics import DatabaseStatistics
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.syntax import nodes as syntax
@@ -76,7 +74,7 @@ def result_columns(tree: syntax.Statement, context: StatementContext) -> tuple[O
 
 def _check_versions(context: StatementContext, parts: Parts) -> None:
     if may_read_versions(context):
-        from exdbsql.engine.query.binder.system.version_calls import check_versions  # It loads the PL/pgSQL parser.
+        from exdbsql.engine.query.binder.versions.version_calls import check_versions  # It loads the PL/pgSQL parser.
 
         check_versions(context, parts, bound_parts)
 
@@ -96,7 +94,7 @@ def bound_parts(tree: syntax.Statement, context: StatementContext) -> Parts:
 
 def _procedure_call(node: syntax.Call, context: StatementContext) -> Plan:
     """A query of one row, which has the inputs of a procedure."""
-    binder = ExpressionBinder(context, Scope(context), QueryBinder(context), "CALL arguments")
+    binder = row_binder(context, "CALL arguments")
     context.names.require_database(node.database)
     context.procedure, args = routine_calls.procedure(binder, node)
     if any(isinstance(part, Plan) for part in walk(tuple(args))):

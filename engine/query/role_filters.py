@@ -7,7 +7,7 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.mvcc.tables.definition_compiler import RoleFilter
 from exdbsql.engine.query.bind_statement import planned_query
-from exdbsql.engine.query.binder.policies import row_conditions
+from exdbsql.engine.query.binder.queries.policies import row_conditions
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.codegen.function import compile_statement
 from exdbsql.engine.query.filters.predicates import is_decided_by_key

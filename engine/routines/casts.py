@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.catalog import Definitions
-from exdbsql.engine.query.binder.scalars import domain_casts
+from exdbsql.engine.query.binder import domain_casts
 from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.functions.conversions import apply_modifiers, can_assign, convert, shape_of
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr, null

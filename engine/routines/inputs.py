@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
-from exdbsql.engine.query.binder.routines.simple_expressions import bind_expression
+from exdbsql.engine.query.binder.simple_expressions import bind_expression
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
 from exdbsql.engine.query.ir.per_dictionary import reads_dictionary
 from exdbsql.engine.query.ir.plan import walk

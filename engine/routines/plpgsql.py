@@ -13,7 +13,7 @@ from functools import partial
 from itertools import count
 from typing import Any, Final, NamedTuple
 
-from exdbsql.engine.query.binder.routines.declared_types import DeclaredTypes
+from exdbsql.engine.query.binder.declared_types import DeclaredTypes
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.codegen.function import in_numeric_context
 from exdbsql.engine.routines import errors

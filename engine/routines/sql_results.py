@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from exdbsql.engine.mvcc.tables.catalog import Definitions
-from exdbsql.engine.query.binder.scalars import domain_casts
+from exdbsql.engine.query.binder import domain_casts
 from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.functions.conversions import apply_modifiers, can_assign, convert, record_call
 from exdbsql.engine.query.ir.expressions import Column, Expr

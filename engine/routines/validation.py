@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from exdbsql.engine.query.bind_statement import bound_parts
-from exdbsql.engine.query.binder.system.version_check import mentions_versions
+from exdbsql.engine.query.binder.versions.version_check import mentions_versions
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.txn.routine_host import RoutineHost
 from exdbsql.schema import sqlstate
@@ -55,7 +55,7 @@ def check_row_versions(
     checked: dict[int, str] = {}
 
     def check(texts: dict[int, str]) -> None:
-        from exdbsql.engine.query.binder.system.version_calls import check_block  # Few programs need it.
+        from exdbsql.engine.query.binder.versions.version_calls import check_block  # Few programs need it.
 
         check_block(host.names(), routine, block, texts, bound_parts)
         checked.update(texts)

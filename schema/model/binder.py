@@ -8,7 +8,7 @@ from exdbsql.schema.extensions.manifests import Manifest
 from exdbsql.schema.model.refs import Changes, Ref
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.stored_texts import StoredText
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.types.sql_types import SqlType
 
 D = TypeVar("D")
@@ -43,6 +43,9 @@ class Binder(NamedTuple, Generic[D]):
     explicit: Callable[[Any, Changes, D], str]
     retyped: Callable[[StoredText, str, D, D], str]
     row_type: Callable[[str, D], SqlType]
+    view_row_type: Callable[[D, View], SqlType]
+    bound_check: Callable[[D, Table, str], Any]
+    catalog_source: Callable[[Any], Any]
     column_names: Callable[[str, D], Sequence[str]]
     qualified_statement: Callable[[str, Routine | None, Any], str]
     same_expression: Callable[[str, str, Table, D], bool]

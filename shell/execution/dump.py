@@ -14,7 +14,7 @@ from exdbsql.cluster.replica.file_spool import FileSpool
 from exdbsql.commands.copy.writing import RowWriter
 from exdbsql.commands.syntax.copy_options import CopyOptions
 from exdbsql.dbapi.connection import Connection
-from exdbsql.engine.query.binder.system.catalog_source import BoundSource
+from exdbsql.engine.query.binder.catalog_source import BoundSource
 from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.schema.bound.dump_script import DumpScript, large_object_script
 from exdbsql.schema.lexer.identifiers import quote_names

@@ -10,8 +10,9 @@ from exdbsql.engine.compat.level import LEVEL_0, AnyFunction
 from exdbsql.engine.compat.level_0 import datetime_reading
 from exdbsql.engine.compat.level_1.binding import Bind, bound_operand
 from exdbsql.engine.compat.level_1.dates import check_time_of_day, truncated
+from exdbsql.engine.query.binder.clause import ExpressionBinder
+from exdbsql.engine.query.binder.expressions import Methods, NodeBinder, binding_methods
 from exdbsql.engine.query.binder.scalars import conditional, texts
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder, Methods, binding_methods
 from exdbsql.engine.query.functions import conversions, output_forms, relative_dates
 from exdbsql.engine.query.functions.catalog_functions import without_session
 from exdbsql.engine.query.functions.signatures import Resolved
@@ -140,7 +141,7 @@ def _unconverted(_: AnyFunction, operand: Expr, *others: Any) -> Expr:
     return operand
 
 
-@LEVEL_0.replaces(ExpressionBinder.of_common_type)
+@LEVEL_0.replaces(NodeBinder.of_common_type)
 def _of_own_types(_: AnyFunction, binder: Any, node: Any, arg: Expr, items: Sequence[Expr]) -> Any:
     return items
 

@@ -7,13 +7,13 @@ from typing import Any, Final
 
 from exdbsql.engine.compat import allow_list
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
+from exdbsql.engine.query.binder.clause import ExpressionBinder
+from exdbsql.engine.query.binder.expressions import Methods, binding_methods
 from exdbsql.engine.query.binder.functions import calls, table_functions
 from exdbsql.engine.query.binder.functions.windows import WindowCalls
-from exdbsql.engine.query.binder.queries.from_clause import FromBinder
 from exdbsql.engine.query.binder.queries.group_by import GroupKeys
 from exdbsql.engine.query.binder.queries.with_clause import CommonTables
-from exdbsql.engine.query.binder.scalars import casts, rows, structures, whole_rows
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder, Methods, binding_methods
+from exdbsql.engine.query.binder.scalars import casts, rows, whole_rows
 from exdbsql.engine.query.binder.system import catalog_functions, object_identifiers, system_columns, system_relations
 from exdbsql.engine.query.functions import conversions, output_forms, relative_dates, signatures
 from exdbsql.engine.query.functions.signatures import Function, Resolved, resolve
@@ -23,6 +23,7 @@ from exdbsql.engine.query.semantics import alternatives, column_names, operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.other_dialects import standard_call
 from exdbsql.engine.query.semantics.padding_keys import REPLACE_ELEMENTS
+from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error
 from exdbsql.schema.syntax import nodes as syntax
@@ -155,7 +156,7 @@ def _call(bind: Bind, binder: ExpressionBinder, node: syntax.Call) -> Expr:
         args = [binder.bind(arg) for arg in node.args]
         if (found := resolve([WITHOUT_PARTITIONS[name]], [arg.type for arg in args])) is not None:
             call = operators.call_of(context, node, found, args)
-            return binder.set_call(node, call, found) if found.function.rows else call
+            return binder.set_value(node, call, found.columns) if found.function.rows else call
     is_constant = [isinstance(arg, (syntax.String, syntax.Null)) for arg in node.args]
     if name == "substring" and all(is_constant[1:]) and any(isinstance(arg, syntax.Null) for arg in node.args[1:]):
         return binder.call(node, name, [binder.bind(arg) for arg in node.args])
@@ -263,7 +264,7 @@ def _array_of_common_type(_: AnyFunction, binder: ExpressionBinder, node: syntax
     ]
     if any(map(relative_dates.is_relative_constant, elements)) and relative_dates.has_dates(target):
         LEVEL_1.refuse("a relative date in an array")
-    return structures.array_of_elements(binder, node, elements)
+    return alternatives.array_of_elements(binder.context, node, elements)
 
 
 @LEVEL_1.replaces(catalog_functions.alias_cast)
@@ -315,9 +316,9 @@ def _alias_always_names_column(*_: Any) -> bool:
 
 
 @LEVEL_1.replaces(system_relations.system_relation)
-def _system_relation(current: AnyFunction, binder: FromBinder, node: syntax.TableRef, alias: str, rel: int) -> Any:
-    plan: Plan | None = current(binder, node, alias, rel)
-    name, dictionary = binder.context.relation_name(node), binder.context.dictionary
+def _system_relation(current: AnyFunction, scope: Scope, node: syntax.TableRef, alias: str, rel: int) -> Any:
+    plan: Plan | None = current(scope, node, alias, rel)
+    name, dictionary = scope.context.relation_name(node), scope.context.dictionary
     if plan is not None and name not in dictionary.tables and name not in dictionary.sequences:
         LEVEL_1.refuse("a view of the system catalogs")
     return plan

@@ -10,15 +10,16 @@ from typing import Any, Final
 from exdbsql.engine.compat.allow_list import signature
 from exdbsql.engine.compat.level import AnyFunction, Level
 from exdbsql.engine.compat.level_2.inventory import lacks_overload, listed, unknown_fields, unknown_types
+from exdbsql.engine.query.binder.clause import ExpressionBinder
+from exdbsql.engine.query.binder.expressions import Methods, binding_methods
 from exdbsql.engine.query.binder.functions.calls import is_built_in_function
-from exdbsql.engine.query.binder.queries.from_clause import FromBinder
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder, Methods, binding_methods
 from exdbsql.engine.query.binder.system.system_relations import system_relation
 from exdbsql.engine.query.functions.established_names import established_names
 from exdbsql.engine.query.functions.signatures import Resolved
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.engine.routines.plpgsql import parse_routine
 from exdbsql.schema.bound.binder import checked_definition
 from exdbsql.schema.catalogs.declarations import find_system_relation, stored_system_relation
@@ -134,14 +135,14 @@ def _column(bind: Callable[..., Expr], binder: ExpressionBinder, node: nodes.Col
 
 
 @_OBSERVERS.replaces(system_relation)
-def _system_relation(current: AnyFunction, binder: FromBinder, node: nodes.TableRef, alias: str, rel: int) -> Any:
-    if (relation := stored_system_relation(binder.context.relation_name(node))) is not None:
+def _system_relation(current: AnyFunction, scope: Scope, node: nodes.TableRef, alias: str, rel: int) -> Any:
+    if (relation := stored_system_relation(scope.context.relation_name(node))) is not None:
         if not (known := listed(f"relation {relation.schema}.{relation.name}")):
             _found.get().append(f"relation {relation.name}")
         for index, column in enumerate(relation.attributes):
             if column.name not in known:
-                binder.context.made[f"newer column {rel} {index}"] = f"column {relation.name}.{column.name}"
-    return current(binder, node, alias, rel)
+                scope.context.made[f"newer column {rel} {index}"] = f"column {relation.name}.{column.name}"
+    return current(scope, node, alias, rel)
 
 
 @_OBSERVERS.replaces(operators.call_of)

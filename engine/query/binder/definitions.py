@@ -7,7 +7,6 @@ from itertools import product
 from typing import Final
 
 from exdbsql.engine.query.binder.queries.query import QueryBinder
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.system.object_identifiers import with_definition_names
 from exdbsql.engine.query.functions.catalog_functions import preset_option
 from exdbsql.engine.query.functions.conversions import convert
@@ -96,7 +95,7 @@ def new_expression(
             source.nullable = [True] * len(table.columns)
         scope.add(source)
     context.next_rel = rel + 1
-    value = in_utc(ExpressionBinder(context, scope, QueryBinder(context), place).bind, node)
+    value = in_utc(QueryBinder(context).expressions(scope, place).bind, node)
     if (
         place == "an index expression"
         and value.type is not None

@@ -18,8 +18,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.indexing.index_inputs import is_functional
 from exdbsql.engine.query.binder.definitions import is_corrected, selected
-from exdbsql.engine.query.binder.queries.query import QueryBinder
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.queries.query import row_binder
 from exdbsql.engine.query.binder.value_tests import (
     ValueTest,
     implication,
@@ -51,7 +50,7 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.collation_keys import collate_definition, column_key
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.padding_keys import padded_definition, unpadded_key
-from exdbsql.engine.query.semantics.scope import Scope, table_source
+from exdbsql.engine.query.semantics.scope import table_source
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
@@ -132,11 +131,10 @@ def _bind_text(table: Table, text: str, dictionary: Dictionary) -> tuple[Stateme
     statement = f"SELECT {text}"
     parsed = parse_statement(statement)
     context = StatementContext.of(parsed, dictionary, find_literals(statement))
-    scope = Scope(context)
-    scope.add(table_source(table, table.name, REL))
+    row = table_source(table, table.name, REL)
     context.next_rel = REL + 1
     node = selected(parsed)
-    expr = rewrite(ExpressionBinder(context, scope, QueryBinder(context), "an index").bind(node), preset_option)
+    expr = rewrite(row_binder(context, "an index", row).bind(node), preset_option)
     expr = padded_definition(context, collate_definition(dictionary, expr, table, REL, is_key=True), is_key=True)
     return context, operators.resolved(context, node, expr, TEXT) if expr.type is None else expr
 

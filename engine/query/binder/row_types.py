@@ -2,14 +2,10 @@
 
 from exdbsql.engine.query.ir.plan import Plan, output_columns
 from exdbsql.engine.query.semantics.collation_keys import result_collations
-from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.row_types import relation_of, row_type_name
-from exdbsql.schema.model.search_path import STORED_PATH, Names, note_names
+from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.table import View
-from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.types.composite_types import Attribute, Composite, composite_type
 from exdbsql.schema.types.pseudo_types import parse_routine_type
 from exdbsql.schema.types.sql_types import TEXT, SqlType, array_of
@@ -25,20 +21,8 @@ def completed(dictionary: Dictionary, t: SqlType) -> SqlType:
     element = t.element or t
     if not isinstance(element, Composite) or element.source != "view":
         return t
-    made = view_row_type(dictionary, dictionary.views[relation_of(element.name)])
+    made = dictionary.binder.view_row_type(dictionary, dictionary.views[relation_of(element.name)])
     return array_of(made) if t.is_array else made
-
-
-def view_row_type(dictionary: Dictionary, view: View) -> Composite:
-    """The type of a view's rows."""
-    from exdbsql.engine.query.binder.queries.query import QueryBinder  # That module imports the expression binder.
-
-    note_names(view.name)
-    parsed = parse_statement(view.query)
-    context = StatementContext.of(parsed, dictionary, ())
-    context.only_checks = True
-    assert isinstance(parsed.tree, syntax.Query)
-    return type_of_view(dictionary, view, settle(context, QueryBinder(context).bind(parsed.tree, None)))
 
 
 def type_of_view(dictionary: Dictionary, view: View, query: Plan, width: int | None = None) -> Composite:

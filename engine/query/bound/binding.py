@@ -5,12 +5,12 @@ from typing import Final
 from exdbsql.engine.query.bind_statement import bound_parts
 from exdbsql.engine.query.binder.changes.triggers import view_as_table
 from exdbsql.engine.query.binder.definitions import selected
-from exdbsql.engine.query.binder.policies import policy_condition, policy_row
 from exdbsql.engine.query.binder.printing.qualified_operators import with_qualified_operators
+from exdbsql.engine.query.binder.queries.policies import policy_condition, policy_row
 from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.binder.queries.view_rules import view_row_type
 from exdbsql.engine.query.binder.routines.routine_calls import typed_call
-from exdbsql.engine.query.binder.row_types import routine_type, view_row_type
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.binder.scalars.records import value_for
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.name_log import NameLog
@@ -96,7 +96,7 @@ def _bind_expression(stored: StoredText, node: syntax.Expression, context: State
             target = next((one.type for one in columns if one.name == (member or VALUE)), None)
     elif (declared := owner.arguments[int(member)].type) not in POLYMORPHIC:
         target = base_and_domain(routine_type(context.dictionary, declared))[0]
-    value = value_for(ExpressionBinder(context, scope, QueryBinder(context), "a definition"), node, target)
+    value = value_for(QueryBinder(context).expressions(scope, "a definition"), node, target)
     if target is not None:
         assigned(context, node, value, target, member)
 

@@ -10,17 +10,17 @@ convert now, in the author's zone, like the rows.
 from contextlib import suppress
 
 from exdbsql.engine.mvcc.tables.catalog import Definitions
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.definitions import ROW_REL, stored_expression
 from exdbsql.engine.query.binder.printing.deparse import deparse
-from exdbsql.engine.query.binder.queries.query import QueryBinder
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.queries.query import row_binder
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.definitions.expression_checks import is_volatile
 from exdbsql.engine.query.filters.constants import constant_sql
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.ir.expressions import Expr
-from exdbsql.engine.query.semantics.scope import Scope, table_source
+from exdbsql.engine.query.semantics.scope import table_source
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.dictionary import Dictionary
@@ -125,9 +125,8 @@ def _is_replacement(typed: str, stored: StoredText, table: str, after: Dictionar
 
 def _binder_for(text: str, table: Table, dictionary: Dictionary) -> tuple[ExpressionBinder, syntax.Expression]:
     context, node, _ = stored_expression(text, dictionary, table, ROW_REL, "a definition")
-    scope = Scope(context)
-    scope.add(table_source(table, table.name, ROW_REL))
-    return ExpressionBinder(context, scope, QueryBinder(context), "a definition"), node
+    row = table_source(table, table.name, ROW_REL)
+    return row_binder(context, "a definition", row), node
 
 
 def _with_implicit_casts(text: str, table: str, dictionary: Dictionary) -> str:

@@ -1,13 +1,14 @@
-"""The binder as DDL sees it."""
+"""The binder as DDL and its own lower layers see it."""
 
 from collections.abc import Sequence
 from typing import Final
 
-from exdbsql.engine.query.binder.definitions import ROW_REL, stored_expression
+from exdbsql.engine.query.binder.catalog_source import BoundSource
+from exdbsql.engine.query.binder.definitions import ROW_REL, bound_check, stored_expression
 from exdbsql.engine.query.binder.functions.calls import is_built_in_function
-from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.binder.queries.query import row_binder
+from exdbsql.engine.query.binder.queries.view_rules import view_row_type
 from exdbsql.engine.query.binder.routines.routine_aggregates import applied
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.bound.binding import column_names, qualified_statement, row_type_of
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.explicit import explicit_text
@@ -17,7 +18,6 @@ from exdbsql.engine.query.definitions.expression_checks import check_row_filter
 from exdbsql.engine.query.definitions.partition_keys import check_partition_key, partition_key_types
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema.extensions.manifests import Manifest
 from exdbsql.schema.model.binder import Binder
 from exdbsql.schema.model.dictionary import Dictionary
@@ -38,7 +38,7 @@ def result_type(expression: str, dictionary: Dictionary) -> str:
     """The type of the call of an aggregate's function with constants, as a routine names it."""
     node, context = parse_expression(expression), StatementContext(expression, dictionary, Placeholders(), ())
     assert isinstance(node, syntax.Call)
-    binder = ExpressionBinder(context, Scope(context), QueryBinder(context), "an aggregate")
+    binder = row_binder(context, "an aggregate")
     return stored_type_sql(applied(binder, node.name, list(map(binder.bind, node.args)))[0].known_type.unconstrained)
 
 
@@ -54,6 +54,9 @@ BINDER: Final[Binder[Dictionary]] = Binder(
     explicit=explicit_text,
     retyped=retyped_text,
     row_type=row_type_of,
+    view_row_type=view_row_type,
+    bound_check=bound_check,
+    catalog_source=BoundSource,
     column_names=column_names,
     qualified_statement=qualified_statement,
     same_expression=same_expression,

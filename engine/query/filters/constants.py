@@ -4,14 +4,13 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final
 
 from exdbsql.engine.query.binder.definitions import ROW_REL
-from exdbsql.engine.query.binder.queries.query import QueryBinder
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.queries.query import row_binder
 from exdbsql.engine.query.ir.plan import walk as walk_plan
 from exdbsql.engine.query.ir.volatility import is_volatile_call
 from exdbsql.engine.query.parser.lexical import Literal
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.parameter_types import own_type
-from exdbsql.engine.query.semantics.scope import Scope, table_source
+from exdbsql.engine.query.semantics.scope import table_source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
@@ -119,9 +118,8 @@ def _bind(text: str, tree: syntax.Expression, table: Table, names: Names) -> Sta
     strings = [Literal(node.start, node.value, None) for node in find_all(tree, syntax.String)]
     context = StatementContext(text, names.dictionary, Placeholders(), strings, tree, next_rel=ROW_REL, node_types={})
     context.names = names
-    scope = Scope(context)
-    scope.add(table_source(table, bare_name(table.name), ROW_REL))
-    bound = ExpressionBinder(context, scope, QueryBinder(context), "WHERE").condition(tree)
+    row = table_source(table, bare_name(table.name), ROW_REL)
+    bound = row_binder(context, "WHERE", row).condition(tree)
     for call in filter(is_volatile_call, walk_plan(bound)):
         raise refused(f"the volatile function {bare_name(call.name)}")
     return context

@@ -6,13 +6,14 @@ The rules are those of PostgreSQL's manual, section 10.5. They differ from `comm
 from collections.abc import Sequence
 
 from exdbsql.engine.query.functions.conversions import first_string_type
-from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.expressions import Call, Expr
+from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.labels import is_label, takes_labels
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import BPCHAR, CHAR, TEXT, SqlType
-from exdbsql.schema.versioning.overrides import overridable
+from exdbsql.schema.types.sql_types import BPCHAR, CHAR, TEXT, SqlType, array_of
+from exdbsql.schema.versioning.overrides import in_startup_schema, overridable
 
 
 @overridable
@@ -28,3 +29,27 @@ def unify_alternatives(
         return operators.unify(context, node, exprs, what)
     context.mixes_padding |= (target.element or target) == BPCHAR
     return [operators.coerced(context, node, e, target) for e in exprs], target
+
+
+def array_of_elements(context: StatementContext, node: syntax.Expression, elements: list[Expr]) -> Expr:
+    """An array of bound elements."""
+    unified, target = unify_alternatives(context, node, elements, "ARRAY")
+    if target is None:
+        unified, target = [operators.resolved(context, node, e, TEXT) for e in unified], TEXT
+    slots = ", ".join(f"{{{i}}}" for i in range(len(unified)))
+    name = "array_of"
+    return Call(
+        array_of(element_type(target, [one.type for one in elements])),
+        False,
+        "array",
+        f"{name}({slots})",
+        tuple(unified),
+        strict=False,
+        names=((name, arrays.array_of),),
+    )
+
+
+def element_type(common: SqlType, types: list[SqlType | None]) -> SqlType:
+    """The element type of an array constructor. It keeps the modifiers that all elements share."""
+    first = types[0] if len(set(types)) == 1 and not in_startup_schema() else None
+    return first if first is not None and first.unconstrained == common.unconstrained else common.unconstrained

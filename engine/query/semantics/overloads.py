@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from exdbsql.engine.query.functions.conversions import can_convert_implicitly, is_same_type
+from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics.partition_rows import is_partition_row
 from exdbsql.engine.query.semantics.polymorphism import element_of, polymorphism
 from exdbsql.schema.model.dictionary import Dictionary
@@ -126,3 +127,11 @@ def _category(declared: SqlType) -> str:
     if t.is_array or t.is_enum or t.is_composite:
         return "A" if t.is_array else "E" if t.is_enum else "C"
     return "P" if t.name in POLYMORPHIC else (t.definition or TYPES.by_name[t.name]).layout[0]
+
+
+class Match(NamedTuple):
+    """A routine, how it takes the arguments of a call, and these arguments."""
+
+    routine: Routine
+    candidate: Candidate
+    args: list[Expr]

@@ -12,7 +12,7 @@ from functools import partial
 from typing import NamedTuple
 
 from exdbsql.engine.query.ir.expressions import Column, Expr
-from exdbsql.engine.query.ir.plan import AggregateCall, Origin
+from exdbsql.engine.query.ir.plan import AggregateCall, Origin, OutputColumn
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.name_log import Referent, referent
 from exdbsql.schema import sqlstate
@@ -162,6 +162,14 @@ class Scope:
     out_of_reach: Sequence[Source] = ()
     add_aggregate: Callable[[syntax.Call, AggregateCall], Expr] | None = None
 
+    @classmethod
+    def of(cls, context: StatementContext, *sources: Source) -> Scope:
+        """An outermost scope with these relations."""
+        scope = cls(context)
+        for source in sources:
+            scope.add(source)
+        return scope
+
     def copy(self) -> Scope:
         """A scope that later additions to this one do not change."""
         return Scope(self.context, self.parent, [*self.relations], [*self.sources], [*self.visible])
@@ -171,6 +179,14 @@ class Scope:
         self.relations.append(source)
         self.sources.append(source)
         self.visible += [Visible(name, source, i) for i, name in enumerate(source.names)]
+
+    def add_item(self, node: syntax.FromItem, alias: str, rel: int, columns: Sequence[OutputColumn]) -> Source:
+        """Add an item of FROM, with the column names that its alias gives."""
+        names = renamed(self.context, [c.name for c in columns], node.alias)
+        source = Source(alias, rel, names, tuple(c.type for c in columns), [c.nullable for c in columns])
+        source.origins = [c.origin for c in columns]
+        self.add(source)
+        return source
 
     def check_names(self, first: int, middle: int, node: syntax.Node) -> None:
         """Reject a source from position `middle` on that has the name of one between `first` and `middle`."""

@@ -3,7 +3,7 @@
 from itertools import starmap
 from typing import Any, Final
 
-from exdbsql.engine.query.binder.system.catalog_source import BoundSource
+from exdbsql.engine.query.binder.catalog_source import BoundSource
 from exdbsql.engine.query.catalog.readers import CatalogReader
 from exdbsql.engine.query.catalog.row_functions import Tuples, session_rows
 from exdbsql.engine.query.dictionary import Dictionary

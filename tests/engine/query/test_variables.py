@@ -2,7 +2,7 @@
 
 import pytest
 
-from exdbsql.engine.query.binder.routines.simple_expressions import bind_expression
+from exdbsql.engine.query.binder.simple_expressions import bind_expression
 from exdbsql.engine.query.ir.expressions import Const, Param
 from exdbsql.engine.txn.routine_host import Variable
 from exdbsql.schema.errors import Error

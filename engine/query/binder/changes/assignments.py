@@ -8,10 +8,10 @@ from itertools import takewhile
 from typing import Any, NamedTuple
 
 from exdbsql.engine.query.binder.changes.jsonb_assignment import assign_member
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.definitions import bound_default
 from exdbsql.engine.query.binder.queries.select_list import expanded
 from exdbsql.engine.query.binder.scalars import keyed_subscripts, records, rows, structures
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, null
 from exdbsql.engine.query.library.array_blocks import assigned_block, assigned_cell
 from exdbsql.engine.query.library.array_values import assigned_element, assigned_slice, element_at

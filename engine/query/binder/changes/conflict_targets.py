@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterable, Sequence
 
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher, bound_index
 from exdbsql.engine.query.binder.queries.query import QueryBinder
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Column, Expr, conjuncts
 from exdbsql.engine.query.semantics.collation_keys import collate_definition
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -72,7 +71,7 @@ def _inferred(
     if source.table and source.alias != bare_name(table.name):  # Unlike in PostgreSQL, the table's name stays valid.
         scope.sources.append(table_source(table, bare_name(table.name), source.rel))
         scope.sources[-1].on_read = source.on_read
-    binder = ExpressionBinder(context, scope, QueryBinder(context), "ON CONFLICT")
+    binder = QueryBinder(context).expressions(scope, "ON CONFLICT")
     for element in node.elements:
         if element.operator_class is not None:
             raise context.unsupported(element, "an operator class in ON CONFLICT")

@@ -13,12 +13,11 @@ from exdbsql.engine.query.binder.changes.current_of import current_of
 from exdbsql.engine.query.binder.changes.triggers import firing
 from exdbsql.engine.query.binder.changes.view_assignments import InsertedViewRows, base_names, updated_view_row
 from exdbsql.engine.query.binder.changes.view_targets import TargetViews
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.definitions import bound_check, generated_columns
-from exdbsql.engine.query.binder.functions.set_returning import SetCalls
 from exdbsql.engine.query.binder.queries.from_clause import FromBinder
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.queries.select_list import bind_targets
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.system.system_columns import key_of, scan_of
 from exdbsql.engine.query.ir.expressions import Column, Const, Expr, conjuncts
 from exdbsql.engine.query.ir.plan import (
@@ -48,6 +47,7 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import convert_outputs
 from exdbsql.engine.query.semantics.scope import Scope, Source, SystemColumns, alias_of, table_source
+from exdbsql.engine.query.semantics.set_returning import SetCalls
 from exdbsql.schema import sqlstate
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.partition_tree import subtree_of
@@ -159,16 +159,12 @@ class ChangeBinder:
         """Require INSERT on the columns for which `rows` has received values."""
         self.views.require_write("INSERT", [one.name for one in node.columns] or self.views.names[0][: rows.width])
 
-    def binder(self, scope: Scope, clause: str) -> ExpressionBinder:
-        """A binder for the expressions of one clause."""
-        return ExpressionBinder(self.context, scope, self.queries, clause)
-
     # INSERT
 
     def insert(self, node: syntax.Insert) -> Insert:
         """INSERT INTO ... VALUES, SELECT, or DEFAULT VALUES."""
         self.target.system = SystemColumns()  # ON CONFLICT finds rows without a scan.
-        rows = self.inserted_rows(self.binder(Scope(self.context), "INSERT"), node)
+        rows = self.inserted_rows(self.queries.expressions(Scope(self.context), "INSERT"), node)
         query = node.source
         source: Plan
         if query is None:
@@ -188,7 +184,7 @@ class ChangeBinder:
         context = self.context
         listed = None if has_paths else literal_lists.find(context, "rows", node.rows)
         sets = SetCalls(context, context.new_rel()) if len(node.rows) == 1 else None
-        binder = ExpressionBinder(context, Scope(context), self.queries, "VALUES", None, sets)
+        binder = self.queries.expressions(Scope(context), "VALUES", sets)
         rows = [inserted.row(row, values_of(binder, row.fields, inserted.all_types)) for row in node.rows]
         columns = self._columns_of(rows)
         if listed is not None:
@@ -223,7 +219,7 @@ class ChangeBinder:
             self.views.require_read()
         if not node.assignments:
             if node.where is not None:  # Unlike in PostgreSQL, this condition is accepted. It has no effect.
-                self.binder(self._target_scope(), "ON CONFLICT").condition(node.where)
+                self.queries.expressions(Scope.of(self.context, self.shown), "ON CONFLICT").condition(node.where)
             return OnConflict(keys)
         if not (node.elements or node.constraint):
             message = "ON CONFLICT DO UPDATE requires inference specification or constraint name"
@@ -234,10 +230,10 @@ class ChangeBinder:
         if self.views.layers:  # A view may list system columns, which a proposed row lacks.
             excluded.system = SystemColumns(absent, leaf=absent)
         excluded = self.views.row(excluded).source
-        scope = self._target_scope()
+        scope = Scope.of(self.context, self.shown)
         scope.relations.append(excluded)
         scope.sources.append(excluded)
-        binder = self.binder(scope, "ON CONFLICT")
+        binder = self.queries.expressions(scope, "ON CONFLICT")
         new_row = self.updated_row(binder, node.assignments)
         condition = None if node.where is None else binder.condition(node.where)
         if self.views.layers and absent in walk((new_row, condition)):
@@ -249,7 +245,7 @@ class ChangeBinder:
     def update(self, node: syntax.Update) -> Update:
         """UPDATE ... SET ... [FROM ...] [WHERE ...]."""
         scope, source = self._joined(node.from_)
-        new_row = self.updated_row(self.binder(scope, "UPDATE"), node.assignments)
+        new_row = self.updated_row(self.queries.expressions(scope, "UPDATE"), node.assignments)
         source = self._filtered(node, scope, source)
         returning = self.returning(node, scope)
         update = Update(self.row, source, self.target.rel, self.key(), new_row, bool(node.from_), returning)
@@ -262,13 +258,8 @@ class ChangeBinder:
         returning = self.returning(node, scope)
         return self.with_triggers(Delete(self.row, source, self.target.rel, self.key(), bool(node.from_), returning))
 
-    def _target_scope(self) -> Scope:
-        scope = Scope(self.context)
-        scope.add(self.shown)
-        return scope
-
     def _joined(self, from_: Sequence[syntax.FromItem]) -> tuple[Scope, Plan]:
-        scope = self._target_scope()
+        scope = Scope.of(self.context, self.shown)
         if not from_:
             return scope, self.scan
         others = FromBinder(self.context, scope, self.queries).bind(from_)
@@ -285,7 +276,9 @@ class ChangeBinder:
                 raise self.context.unsupported(where, "WHERE CURRENT OF on a view")
             assigned = self.assigned(node.assignments) if isinstance(node, syntax.Update) else ()
             return Filter(source, tuple(current_of(self.context, where, replace(self.target, on_read=None), assigned)))
-        conditions = self.views.guarded(conjuncts(self.binder(scope, "WHERE").condition(where)), self.target.rel)
+        conditions = self.views.guarded(
+            conjuncts(self.queries.expressions(scope, "WHERE").condition(where)), self.target.rel
+        )
         if isinstance(source, Filter):
             return Filter(source.child, (*source.conditions, *conditions))
         return Filter(source, tuple(conditions))
@@ -310,7 +303,7 @@ class ChangeBinder:
             scope.sources += joined.sources[1:]
             scope.visible += joined.visible[len(written.names) :]
         context.made["merge action"] = action if isinstance(node, syntax.Merge) else None
-        outputs = bind_targets(self.binder(scope, "RETURNING"), node.returning)
+        outputs = bind_targets(self.queries.expressions(scope, "RETURNING"), node.returning)
         del context.made["merge action"]
         if not outputs:
             raise context.error(node.returning[0], "RETURNING must have at least one column", sqlstate.SYNTAX_ERROR)

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.library.jsonb_subscripts import assigned_member
 from exdbsql.engine.query.semantics import operators

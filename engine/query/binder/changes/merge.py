@@ -21,7 +21,7 @@ def bind_merge(changes: ChangeBinder, node: syntax.Merge) -> Merge:
     scope.add(changes.shown)
     scope.check_names(0, len(source_scope.sources), node.table)
     source_scope.out_of_reach = [changes.shown]
-    on = conjuncts(changes.binder(scope, "MERGE/ON").condition(node.on))
+    on = conjuncts(changes.queries.expressions(scope, "MERGE/ON").condition(node.on))
     condition = tuple(changes.views.guarded(on, changes.target.rel))
     target_scope = Scope(context, out_of_reach=source_scope.sources)
     target_scope.add(changes.shown)
@@ -54,7 +54,7 @@ def _marked(scope: Scope, source: Plan) -> tuple[Plan, Column]:
 
 def _when(changes: ChangeBinder, node: syntax.MergeWhen, scope: Scope) -> MergeWhen:
     sides = node.match != "not matched by source", node.match != "not matched"
-    binder = changes.binder(scope, "MERGE WHEN")
+    binder = changes.queries.expressions(scope, "MERGE WHEN")
     condition = None if node.condition is None else binder.condition(node.condition)
     if node.action == "update":
         return MergeWhen(*sides, "update", condition, changes.updated_row(binder, node.assignments))

@@ -7,8 +7,7 @@ from typing import Final
 
 from exdbsql.engine.query.binder.definitions import generated_columns, selected
 from exdbsql.engine.query.binder.queries.query import QueryBinder
-from exdbsql.engine.query.binder.row_types import view_row_type
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.queries.view_rules import view_row_type
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.statements import NEW_REL, OLD_REL, BoundTriggers, Firing
@@ -50,7 +49,7 @@ def bound_condition(dictionary: Dictionary, relation: Table | View, text: str) -
     context.next_rel = NEW_REL + 1
     return collate_statement(
         context,
-        ExpressionBinder(context, scope, QueryBinder(context), "WHEN").condition(selected(parsed)),
+        QueryBinder(context).expressions(scope, "WHEN").condition(selected(parsed)),
         rows={OLD_REL: table, NEW_REL: table},
     )
 

@@ -7,8 +7,8 @@ from dataclasses import replace
 
 from exdbsql.engine.query.binder.changes.assignments import InsertedRows, updated_row
 from exdbsql.engine.query.binder.changes.view_targets import VERBS
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.queries.view_rules import SimpleView
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Source

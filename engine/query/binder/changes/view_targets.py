@@ -17,16 +17,15 @@ from typing import Final, NamedTuple
 
 from exdbsql.engine.query.binder.changes.triggers import view_as_table
 from exdbsql.engine.query.binder.queries.locking_clauses import locked_tables
-from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.binder.queries.query import row_binder
 from exdbsql.engine.query.binder.queries.select_list import bind_targets
 from exdbsql.engine.query.binder.queries.view_rules import NO_COLUMNS, SimpleView, has_instead_of, simple_view
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Case, Const, Expr, conjuncts
 from exdbsql.engine.query.ir.leakproof import is_leakproof
 from exdbsql.engine.query.ir.statements import WriteCheck
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext, note_read
-from exdbsql.engine.query.semantics.scope import Scope, Source, Visible, alias_of, joined_source, renamed, schemas_of
+from exdbsql.engine.query.semantics.scope import Source, Visible, alias_of, joined_source, renamed, schemas_of
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.model.table import Table, View
@@ -127,9 +126,8 @@ class TargetViews:
     def _bound(self, layer: SimpleView, below: Source) -> tuple[Source, Expr | None]:
         context, query = self._context, layer.query
         inner = context.for_stored_text(layer.view.query, query, context.role_in(layer.view))
-        scope = Scope(inner)
-        scope.add(replace(below, alias=alias_of(layer.item), names=renamed(inner, below.names, layer.item.alias)))
-        binder = ExpressionBinder(inner, scope, QueryBinder(inner), "SELECT")
+        row = replace(below, alias=alias_of(layer.item), names=renamed(inner, below.names, layer.item.alias))
+        binder = row_binder(inner, "SELECT", row)
         columns = [
             Visible(
                 one.name, None, 0, one.expr if one.expr.type else operators.resolved(inner, one.node, one.expr, TEXT)

@@ -1,4 +1,1 @@
-"""Binds the calls of functions, aggregates and window functions.
-
-This package may import what `binder` may import.
-"""
+"""Binds the calls of functions, aggregates and window functions."""

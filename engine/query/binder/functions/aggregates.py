@@ -1,13 +1,11 @@
 """Binds the calls of aggregates: built-in, ordered-set and user-defined ones."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.routines import routine_aggregates
-from exdbsql.engine.query.binder.routines.routine_lookup import Match
 from exdbsql.engine.query.binder.scalars import records, whole_rows
 from exdbsql.engine.query.functions.aggregates import (
     AGGREGATE_NAMES,
@@ -30,12 +28,10 @@ from exdbsql.engine.query.semantics.collation_derivation import with_collation
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.extension_operators import as_text
 from exdbsql.engine.query.semantics.ordering_operators import check_ordering_operator, image_of, sorts_by_image
+from exdbsql.engine.query.semantics.overloads import Match
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, BYTEA, DOUBLE, JSON, TEXT, array_of
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 
 def sort_key(binder: ExpressionBinder, node: syntax.SortKey) -> SortKey:

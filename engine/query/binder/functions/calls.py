@@ -1,12 +1,11 @@
 """Decides what a call refers to: a window function, an aggregate, a special form or a function of the table."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.functions import (
     aggregates,
     datetimes,
@@ -33,9 +32,6 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.sql_json import SQL_JSON_NAMES, is_sql_json
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.type_names import names_folder_type, unreserved_folder
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 FORMS: Final[dict[str, Callable[[ExpressionBinder, syntax.Call], Expr]]] = {
     **special_functions.FORMS,
@@ -73,9 +69,9 @@ def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     if match is None:
         node = named_arguments.positional(context, identified(context, node))
     if node.over is not None:
-        if binder.windows is None:
+        if binder.add_window is None:
             raise context.error(node, f"window functions are not allowed in {clause}", sqlstate.WINDOWING_ERROR)
-        return binder.windows.add(binder, node, match)
+        return binder.add_window(binder, node, match)
     if match.routine.aggregation if match else is_aggregate(context, node):
         return aggregates.bind(binder, node, match)
     if match is not None:

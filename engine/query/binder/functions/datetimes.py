@@ -1,10 +1,9 @@
 """Binds the date and time functions that no signature describes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.functions.conversions import apply_modifiers, convert
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.library.datetime_values import age_today
@@ -21,10 +20,6 @@ from exdbsql.schema.types.sql_types import (
     TIMESTAMPTZ,
     SqlType,
 )
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
-
 
 CLOCKS: Final = {
     "current_date": DATE.name,

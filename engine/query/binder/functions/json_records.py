@@ -1,13 +1,11 @@
 """Binds ``jsonb_populate_record`` and its kin, whose result has the row type of the first argument."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.scalars import field_domains
 from exdbsql.engine.query.functions.conversions import shape_of
-from exdbsql.engine.query.functions.signatures import Function, Resolved
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, null
 from exdbsql.engine.query.library.record_values import populate_record, populate_recordset
 from exdbsql.engine.query.semantics import operators
@@ -15,9 +13,6 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.model.row_types import row_type
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import JSON, JSONB, RECORD
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 
 def _populate(binder: ExpressionBinder, node: syntax.Call) -> Expr:
@@ -36,8 +31,7 @@ def _populate(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     call = Call(base.type, not is_set, name, "populate(shape, {0}, {1})", args, strict=False, names=names)
     if not is_set:
         return field_domains.checked(context.dictionary, call)
-    function = Function(name, (base.type, JSONB), base.type, call.template)
-    return binder.set_call(node, call, Resolved(function, (None, None), base.type, ((name, base.type),)))
+    return binder.set_value(node, call, ((name, base.type),))
 
 
 def _base(binder: ExpressionBinder, node: syntax.Expression) -> Expr:

@@ -3,6 +3,7 @@
 from dataclasses import replace
 from typing import Final
 
+from exdbsql.engine.query.binder.routines.routine_lookup import by_name
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
@@ -58,16 +59,3 @@ def positional(context: StatementContext, node: syntax.Call) -> syntax.Call:
         hint = f"its parameters are {', '.join(name for name, _, _ in parameters)}" if parameters else None
         raise context.error(node, message, sqlstate.UNDEFINED_FUNCTION, hint)
     return replace(node, args=args)
-
-
-def by_name(context: StatementContext, node: syntax.Call) -> dict[str, syntax.Expression]:
-    """The named arguments, which must come last and differ in name."""
-    named: dict[str, syntax.Expression] = {}
-    for arg in node.args:
-        if isinstance(arg, syntax.NamedArgument):
-            if arg.name in named:
-                raise context.error(arg, f'argument name "{arg.name}" used more than once', sqlstate.SYNTAX_ERROR)
-            named[arg.name] = arg.value
-        elif named:
-            raise context.error(arg, "positional argument cannot follow named argument", sqlstate.SYNTAX_ERROR)
-    return named

@@ -1,10 +1,9 @@
-"""Binds functions that no signature describes: those that use rows, types or the query's groups."""
-
-from __future__ import annotations
+"""Binds functions that no signature describes: those that take any values, or use rows, types or the query's groups."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.functions import variadic
 from exdbsql.engine.query.binder.system import catalog_functions as catalog
 from exdbsql.engine.query.binder.system.hash_partitions import satisfies_hash_partition
@@ -17,16 +16,16 @@ from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.model.search_path import note_names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import (
+    BOOLEAN,
+    INET,
     INTEGER,
     REGTYPE,
+    TEXT,
     SqlType,
     array_of,
 )
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.enum_value import EnumValue
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 
 def grouping(binder: ExpressionBinder, node: syntax.Call) -> Expr:
@@ -35,7 +34,7 @@ def grouping(binder: ExpressionBinder, node: syntax.Call) -> Expr:
         raise binder.context.error(
             node, f"grouping operations are not allowed in {binder.clause}", sqlstate.GROUPING_ERROR
         )
-    return binder.grouping.grouping_mask(node, binder)
+    return binder.grouping.grouping_mask([binder.bind(arg) for arg in node.args])
 
 
 def merge_action(binder: ExpressionBinder, node: syntax.Call) -> Expr:
@@ -59,6 +58,27 @@ def pg_typeof(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     if differs_per_call(arg):
         return Call(REGTYPE, False, "pg_typeof", "({0}, {1})[1]", (arg, result), strict=False)
     return result
+
+
+def concat(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    """``concat`` and ``concat_ws``, which take anything."""
+    if node.is_variadic:
+        return variadic.concatenated(binder, node)
+    args = []
+    for part in node.args:
+        bound = binder.bind(part)
+        if bound.type == BOOLEAN:
+            bound = Call(TEXT, bound.nullable, "cast", "('t' if {0} else 'f')", (bound,))
+        elif bound.type == INET:  # Unlike a cast, the output omits a netmask of full length.
+            bound = Call(TEXT, bound.nullable, "cast", "str({0})", (bound,))
+        is_text = bound.type is not None and bound.type.is_text  # a char(n) keeps its trailing spaces
+        args.append(bound if is_text else operators.coerced(binder.context, part, bound, TEXT))
+    name = node.name
+    if len(args) <= (name == "concat_ws"):
+        raise binder.context.error(node, f"function {name} needs more arguments", sqlstate.UNDEFINED_FUNCTION)
+    slots = ", ".join(f"{{{i}}}" for i in range(len(args)))
+    nullable = name == "concat_ws" and args[0].nullable
+    return Call(TEXT, nullable, name, f"{name}({slots})", tuple(args), strict=False)
 
 
 def count_nulls(binder: ExpressionBinder, node: syntax.Call) -> Expr:
@@ -108,6 +128,8 @@ def only_in_from(binder: ExpressionBinder, node: syntax.Call) -> Expr:
 
 FORMS: Final[dict[str, Callable[[Any, Any], Expr]]] = {
     **catalog.FORMS,
+    "concat": concat,
+    "concat_ws": concat,
     "grouping": grouping,
     "merge_action": merge_action,
     "pg_typeof": pg_typeof,

@@ -1,14 +1,11 @@
 """Binds functions in FROM."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
-from exdbsql.engine.query.binder.functions.set_returning import Columns, SetCalls
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.routines.routine_calls import output_name
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.scalars.casts import base_type
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan
 from exdbsql.engine.query.library import json_records, jsonb_reading
@@ -16,15 +13,13 @@ from exdbsql.engine.query.library.record_values import record_fields
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.column_names import column_name
 from exdbsql.engine.query.semantics.scope import owned_fields
+from exdbsql.engine.query.semantics.set_returning import Columns, SetCalls
 from exdbsql.schema import sqlstate
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, JSON, JSONB, TEXT, SqlType, record_of
 from exdbsql.schema.values.record import Shape
 from exdbsql.schema.versioning.overrides import overridable
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.queries.from_clause import FromBinder
 
 _RECORDS = ("jsonb_to_recordset", "jsonb_to_record", "json_to_recordset", "json_to_record")
 
@@ -58,9 +53,9 @@ class _OutermostCall(SetCalls):
 class FunctionsInFrom:
     """Binds the functions of one item of FROM."""
 
-    def __init__(self, owner: FromBinder) -> None:
-        self.owner = owner
-        self.context = owner.context
+    def __init__(self, binder: ExpressionBinder) -> None:
+        self._binder = binder
+        self.context = binder.context
 
     def bind(self, node: syntax.FunctionTable) -> Plan:
         """The plan of ``f(...) [WITH ORDINALITY] [AS alias (columns)]`` or ``ROWS FROM (...)``, added to the scope."""
@@ -79,7 +74,7 @@ class FunctionsInFrom:
         if node.with_ordinality:
             columns.append(OutputColumn("ordinality", BIGINT, False))
         rel = self.context.new_rel()
-        source = self.owner.add(replace(node, alias=None) if typed else node, name, rel, columns)
+        source = self._binder.scope.add_item(replace(node, alias=None) if typed else node, name, rel, columns)
         source.is_scalar = is_scalar and not (node.with_ordinality and alias is not None and alias.columns)
         if (kind := first.call.type) is not None and kind.is_composite and len(columns) == len(kind.attributes or ()):
             source.row_type = kind
@@ -89,16 +84,14 @@ class FunctionsInFrom:
         return FunctionScan(rel, tuple(f.call for f in functions), widths, name, node.with_ordinality)
 
     def _function(self, node: syntax.Expression, definitions: Sequence[syntax.ColumnDefinition]) -> _Function:
-        binder = ExpressionBinder(self.context, self.owner.scope, self.owner.queries, "functions in FROM")
         if isinstance(node, syntax.Call) and _is_plain(node) and node.name in _RECORDS:
             is_overloaded = bool(self.context.names.routines((node.name,)))
             if definitions or not is_overloaded:
-                return self._records(binder, node, definitions)
+                return self._records(node, definitions)
         sets = _OutermostCall(self.context, self.context.new_rel(), node=node)
-        binder.sets = sets
         if definitions:
-            self.context.defined_rows[node] = record_of(self._defined(binder, node, definitions))
-        expr = binder.bind(node)
+            self.context.defined_rows[node] = record_of(self._defined(node, definitions))
+        expr = self._binder.for_clause(self._binder.clause, sets=sets).bind(node)
         name, routine = column_name(node, expr), self.context.called.get(node)
         if sets.calls:
             is_table = isinstance(node, syntax.Call) and node.json is not None
@@ -115,23 +108,19 @@ class FunctionsInFrom:
                 message = f"a column definition list is redundant for a function {which}"
                 raise self.context.error(definitions[0], message, sqlstate.SYNTAX_ERROR)
         if function.is_scalar and expr.known_type.is_record:
-            return self._expanded(binder, node, function, definitions)
+            return self._expanded(node, function, definitions)
         if definitions:
             message = "a column definition list is only allowed for functions returning record"
             raise self.context.error(definitions[0], message, sqlstate.SYNTAX_ERROR)
         return function
 
     def _expanded(
-        self,
-        binder: ExpressionBinder,
-        node: syntax.Node,
-        function: _Function,
-        definitions: Sequence[syntax.ColumnDefinition],
+        self, node: syntax.Node, function: _Function, definitions: Sequence[syntax.ColumnDefinition]
     ) -> _Function:
         """A function of records has their fields as its columns."""
         kind = function.call.known_type
         is_known = kind.attributes is not None and not definitions
-        shape = Shape((kind.attributes or ()) if is_known else self._defined(binder, node, definitions))
+        shape = Shape((kind.attributes or ()) if is_known else self._defined(node, definitions))
         names = ("record_fields", record_fields), ("shape", shape)
         call = Call(
             kind, function.call.nullable, function.name, "record_fields(shape, {0})", (function.call,), names=names
@@ -139,24 +128,22 @@ class FunctionsInFrom:
         return _Function(function.name, call, tuple(OutputColumn(name, t, True) for name, t in shape.attributes))
 
     def _defined(
-        self, binder: ExpressionBinder, node: syntax.Node, definitions: Sequence[syntax.ColumnDefinition]
+        self, node: syntax.Node, definitions: Sequence[syntax.ColumnDefinition]
     ) -> tuple[tuple[str, SqlType], ...]:
-        columns = tuple((d.name, binder.type_of(d.type)) for d in definitions if d.type is not None)
+        columns = tuple((d.name, base_type(self.context, d.type)) for d in definitions if d.type is not None)
         if not definitions or len(columns) < len(definitions):
             message = 'a column definition list is required for functions returning "record"'
             raise self.context.error(node, message, sqlstate.SYNTAX_ERROR, "AS x (name type, ...)")
         return columns
 
-    def _records(
-        self, binder: ExpressionBinder, node: syntax.Call, definitions: Sequence[syntax.ColumnDefinition]
-    ) -> _Function:
-        shape = Shape(self._defined(binder, node, definitions))
+    def _records(self, node: syntax.Call, definitions: Sequence[syntax.ColumnDefinition]) -> _Function:
+        shape = Shape(self._defined(node, definitions))
         if len(node.args) != 1:
             message = f"function {node.name} takes one document, not {len(node.args)}"
             raise self.context.error(node, message, sqlstate.UNDEFINED_FUNCTION)
         name, names, types = node.name, shape.names, shape.types
         is_json = name.startswith("json_")
-        arg = operators.cast(self.context, node, binder.bind(node.args[0]), JSON if is_json else JSONB)
+        arg = operators.cast(self.context, node, self._binder.bind(node.args[0]), JSON if is_json else JSONB)
         function = getattr(json_records if is_json else jsonb_reading, name)
         called = function.__name__
         made = (("record_names", names), ("record_types", types), (called, function))

@@ -1,10 +1,8 @@
 """Binds ``f(a, VARIADIC array)``, which passes an array's elements as the last arguments."""
 
-from __future__ import annotations
-
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.functions.signatures import resolve
 from exdbsql.engine.query.ir.expressions import Call, Expr
@@ -13,9 +11,6 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, array_of
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 _NAMES = (("elements_of", elements_of),)
 

@@ -9,11 +9,9 @@ from collections.abc import Sequence
 from dataclasses import field, replace
 from typing import Final
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.functions import aggregates, calls
 from exdbsql.engine.query.binder.functions.aggregates import sort_key
-from exdbsql.engine.query.binder.queries.grouping import Grouping
-from exdbsql.engine.query.binder.routines.routine_lookup import Match
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.ir.expressions import Column, Const, Expr
@@ -28,6 +26,8 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.alternatives import unify_alternatives
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.grouping import Grouping
+from exdbsql.engine.query.semantics.overloads import Match
 from exdbsql.schema import sqlstate
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -80,7 +80,7 @@ class WindowCalls:
                 self._spec(self._inner(outer), window, (name,))
 
     def _inner(self, outer: ExpressionBinder) -> ExpressionBinder:
-        return ExpressionBinder(self.context, outer.scope, outer.queries, "window function arguments", self.grouping)
+        return outer.for_clause("window function arguments", self.grouping)
 
     def add(self, outer: ExpressionBinder, node: syntax.Call, match: Match | None) -> Expr:
         """Register a call and return its result column. `match` is set for a routine of the dictionary."""
@@ -109,7 +109,7 @@ class WindowCalls:
             raise context.unsupported(node, "ORDER BY in the arguments of a window function")
         if is_window:
             return self._window_function(inner, node, name, spec)
-        filtering = ExpressionBinder(context, inner.scope, inner.queries, "FILTER", self.grouping)
+        filtering = inner.for_clause("FILTER", self.grouping)
         aggregate = aggregates.bound_call(inner, filtering, node, match)
         return WindowCall(aggregate.name, (), aggregate.type, spec, aggregate)
 

@@ -7,12 +7,12 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.functions.calls import is_built_in_function
 from exdbsql.engine.query.binder.printing import implicit_casts
 from exdbsql.engine.query.binder.printing.qualified_operators import LIKE_OPERATORS, with_qualified_operators
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.binder.scalars.casts import declared_type
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.system.catalog_functions import system_type_name
 from exdbsql.engine.query.catalog.member_names import function_schema, operator_sql
 from exdbsql.engine.query.functions.conversions import common_type

@@ -1,4 +1,1 @@
-"""Binds queries and their clauses.
-
-This package may import what `binder` may import.
-"""
+"""Binds queries and their clauses."""

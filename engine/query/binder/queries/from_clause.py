@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.binder.functions.table_functions import FunctionsInFrom
-from exdbsql.engine.query.binder.policies import secured_scan
 from exdbsql.engine.query.binder.queries.joins import JoinBinder
 from exdbsql.engine.query.binder.queries.locking_clauses import InheritedClause, Locking, locked_tables
+from exdbsql.engine.query.binder.queries.policies import secured_scan
 from exdbsql.engine.query.binder.queries.table_sample import sampled
 from exdbsql.engine.query.binder.routines.variables import transition_table
 from exdbsql.engine.query.binder.row_types import type_of_view
@@ -79,34 +79,27 @@ class FromBinder:
 
     def _relation(self, node: syntax.FromItem) -> Plan:
         if isinstance(node, syntax.TableRef):
-            return self._table(node) if node.sample is None else sampled(self, self._table(node), node.sample)
+            scan = self._table(node)
+            return scan if node.sample is None else sampled(self.queries, self.scope, scan, node.sample)
         if isinstance(node, syntax.DerivedTable):
             return self._derived(node)
         assert isinstance(node, syntax.FunctionTable)
         for call in (one.call for one in node.functions if isinstance(one.call, syntax.Call)):
             self.context.names.require_database(call.database)
-        return FunctionsInFrom(self).bind(node)
-
-    def add(self, node: syntax.FromItem, alias: str, rel: int, columns: Sequence[OutputColumn]) -> Source:
-        """Add a relation to the scope, with the column names that its alias gives."""
-        names = renamed(self.context, [c.name for c in columns], node.alias)
-        source = Source(alias, rel, names, tuple(c.type for c in columns), [c.nullable for c in columns])
-        source.origins = [c.origin for c in columns]
-        self.scope.add(source)
-        return source
+        return FunctionsInFrom(self.queries.expressions(self.scope, "functions in FROM")).bind(node)
 
     def _table(self, node: syntax.TableRef) -> Plan:
         alias, rel = alias_of(node), self.context.new_rel()
         cte = self.queries.ctes.get(node.parts[0]) if len(node.parts) == 1 else None
         if cte is not None:
-            self.add(node, alias, rel, cte.readable_columns(self.context, node))
+            self.scope.add_item(node, alias, rel, cte.readable_columns(self.context, node))
             self.context.has_queries_in_from = True
             return cte.scan(rel, alias)
-        if (transition := transition_table(self, node, alias, rel)) is not None:
+        if (transition := transition_table(self.scope, node, alias, rel)) is not None:
             return transition
         if node.parts[:-1] == (QUERY_OF,):
             return self._materialized_query(node, alias, rel)
-        system = system_relation(self, node, alias, rel)
+        system = system_relation(self.scope, node, alias, rel)
         if system is not None:
             return system
         view = self.context.view(node)
@@ -122,7 +115,7 @@ class FromBinder:
         context.dictionary.access.require_owner(path.user, ObjectKey("table", name))
         inner, plan = bind_stored(self.queries.bind_materialized, view.query)
         context.adopt(inner)
-        self.add(node, alias, rel, self._result_columns(rel, plan, None))
+        self.scope.add_item(node, alias, rel, self._result_columns(rel, plan, None))
         return Derived(rel, plan, alias, len(output_columns(plan)))
 
     def _stored_table(self, alias: str, rel: int, node: syntax.TableRef) -> Plan:
@@ -144,7 +137,7 @@ class FromBinder:
         columns = list(self._result_columns(rel, plan, inherited))
         for i, (name, column) in enumerate(zip(view.columns, columns, strict=False)):
             columns[i] = OutputColumn(name, column.type, column.nullable)
-        source = self.add(node, alias, rel, columns)
+        source = self.scope.add_item(node, alias, rel, columns)
         source.row_type = kind = type_of_view(self.context.dictionary, view, plan, len(columns))
         source.on_read = self.context.require_reads(view, kind.shape.names)
         self.context.take_over(inner, view)
@@ -166,7 +159,7 @@ class FromBinder:
         rel = self.context.new_rel()
         alias = name or f"subquery_{rel}"
         lateral = node.lateral and bool(used_rels(plan) & self.scope.rels())
-        self.add(node, alias, rel, self._result_columns(rel, plan, inherited))
+        self.scope.add_item(node, alias, rel, self._result_columns(rel, plan, inherited))
         return Derived(rel, plan, alias, len(output_columns(plan)), lateral)
 
     def _inherited(self, alias: str, *, is_view: bool) -> InheritedClause | None:

@@ -9,15 +9,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from exdbsql.engine.query.binder.functions.set_returning import SetCalls
-from exdbsql.engine.query.binder.queries.grouping import Grouping
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.queries.order_by import named_output, position
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import Aggregate, GroupingSets, Plan, used_rels, walk
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.grouping import Grouping
 from exdbsql.engine.query.semantics.grouping_sets import Places, SetsOfKeys, is_grouping_set
 from exdbsql.engine.query.semantics.outputs import Output
+from exdbsql.engine.query.semantics.set_returning import SetCalls
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import TEXT
@@ -35,7 +35,7 @@ class GroupKeys:
         self.has_sets = any(map(is_grouping_set, node.group))
         self._node = node
         self.context = binder.context
-        self._binder = ExpressionBinder(binder.context, binder.scope, binder.queries, "GROUP BY", None, sets)
+        self._binder = binder.for_clause("GROUP BY", sets=sets)
         self._window_rel = window_rel
         self._places: dict[int | Expr, int] = {}
         self._key_sets: list[Places] = [()]

@@ -7,7 +7,6 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from exdbsql.engine.query.binder.routines.user_operators import require_built_in
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.scalars.whole_rows import with_markers
 from exdbsql.engine.query.functions.conversions import common_type, convert, retyped
 from exdbsql.engine.query.ir.expressions import Coalesce, Expr, conjuncts
@@ -98,7 +97,7 @@ class JoinBinder:
             whole.visible[first.visible :],
             out_of_reach=whole.sources[: first.sources],
         )
-        binder = ExpressionBinder(self._context, scope, self._owner.queries, "JOIN/ON")
+        binder = self._owner.queries.expressions(scope, "JOIN/ON")
         return tuple(conjuncts(binder.condition(condition)))
 
     def _using(self, node: syntax.Join, middle: _Mark) -> tuple[Expr, ...]:
@@ -108,7 +107,7 @@ class JoinBinder:
         log = self._context.name_log
         if log is not None:
             log.joins[node.start] = []
-        binder = ExpressionBinder(self._context, self._scope, self._owner.queries, "JOIN/USING")
+        binder = self._owner.queries.expressions(self._scope, "JOIN/USING")
         conditions: list[Expr] = []
         merged: list[Visible] = []
         for name in names:

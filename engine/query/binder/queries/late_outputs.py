@@ -10,11 +10,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from exdbsql.engine.query.binder.functions.set_returning import SetCalls
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Derived, OutputColumn, Plan, Project, provided_rels, rewrite
 from exdbsql.engine.query.ir.volatility import has_effects
 from exdbsql.engine.query.semantics.outputs import Output
+from exdbsql.engine.query.semantics.set_returning import SetCalls
 
 
 def has_late_outputs(outputs: Sequence[Output], keys: Sequence[int], sets: SetCalls) -> bool:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from exdbsql.engine.mvcc.tables.catalog import Catalog
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.clause import SubqueryBinder
+from exdbsql.engine.query.binder.expressions import NodeBinder
 from exdbsql.engine.query.ir.expressions import Call, Coalesce, Const, Expr, Param
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
@@ -25,14 +26,12 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.queries.query import QueryBinder
 
 _MOST: Final = 2**63 - 1
 
@@ -46,14 +45,13 @@ class Limits:
     with_ties: bool = False
 
     @classmethod
-    def of(cls, queries: QueryBinder, node: syntax.Query, parent: Scope | None) -> Limits:
+    def of(cls, context: StatementContext, queries: SubqueryBinder, node: syntax.Query, parent: Scope | None) -> Limits:
         """Bind the clauses, which may use the columns of outer queries."""
-        context = queries.context
 
         def count(value: syntax.Expression | None, clause: str) -> Expr | None:
             if value is None or isinstance(value, syntax.Null):
                 return None
-            bound = ExpressionBinder(context, Scope(context, parent), queries, clause).bind(value)
+            bound = NodeBinder(context, Scope(context, parent), queries, clause).bind(value)
             return operators.assigned(context, value, bound, BIGINT, clause)
 
         limit = count(node.limit, "LIMIT")

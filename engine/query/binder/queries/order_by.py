@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Column, Const, Expr, Param
 from exdbsql.engine.query.ir.plan import Derived, OrderColumn, OutputColumn, Plan, Project, output_columns, rewrite
 from exdbsql.engine.query.ir.volatility import differs_per_call

@@ -9,6 +9,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from exdbsql.engine.query.binder import literal_lists
+from exdbsql.engine.query.binder.clause import ExpressionBinder
+from exdbsql.engine.query.binder.expressions import NodeBinder
 from exdbsql.engine.query.binder.queries import locking_clauses
 from exdbsql.engine.query.binder.queries.limits import Limits
 from exdbsql.engine.query.binder.queries.locking_clauses import InheritedClause
@@ -16,7 +18,6 @@ from exdbsql.engine.query.binder.queries.order_by import OrderBinder
 from exdbsql.engine.query.binder.queries.select import SelectBinder
 from exdbsql.engine.query.binder.queries.select_list import expanded
 from exdbsql.engine.query.binder.queries.with_clause import CommonTable, CommonTables
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Const
 from exdbsql.engine.query.ir.plan import Cut, OutputColumn, Plan, SetOperation, Sort, Values, output_columns
 from exdbsql.engine.query.semantics import operators
@@ -24,7 +25,8 @@ from exdbsql.engine.query.semantics.alternatives import unify_alternatives
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.labels import selects_label
 from exdbsql.engine.query.semantics.outputs import convert_outputs, settle
-from exdbsql.engine.query.semantics.scope import Scope
+from exdbsql.engine.query.semantics.scope import Scope, Source
+from exdbsql.engine.query.semantics.set_returning import SetCalls
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_query
@@ -44,6 +46,10 @@ class QueryBinder:
     def nested(self) -> QueryBinder:
         """A binder whose further common table expressions this one does not see."""
         return QueryBinder(self.context, self.ctes)
+
+    def expressions(self, scope: Scope, clause: str, sets: SetCalls | None = None) -> ExpressionBinder:
+        """A binder for the expressions of one clause."""
+        return NodeBinder(self.context, scope, self, clause, None, sets)
 
     @recursive
     def bind(self, node: syntax.Query, parent: Scope | None, inherited: InheritedClause | None = None) -> Plan:
@@ -72,7 +78,7 @@ class QueryBinder:
         order = ordering.over_columns(node.order, columns)
         if order:
             plan = Sort(ordering.with_images(plan), tuple(order))
-        plan = Limits.of(self, node, parent).applied(plan, order)
+        plan = Limits.of(self.context, self, node, parent).applied(plan, order)
         return Cut(plan, len(columns)) if ordering.images else plan
 
     def bind_text(
@@ -120,7 +126,7 @@ class QueryBinder:
 
     def _values(self, node: syntax.Values, parent: Scope | None) -> Plan:
         listed = literal_lists.find(self.context, "rows", node.rows)
-        binder = ExpressionBinder(self.context, Scope(self.context, parent), self, "VALUES")
+        binder = self.expressions(Scope(self.context, parent), "VALUES")
         rows = [[expr for field in row.fields for expr in expanded(binder, field)] for row in node.rows]
         width = len(rows[0])
         if any(len(row) != width for row in rows):
@@ -138,6 +144,11 @@ class QueryBinder:
         rows = [[operators.resolved(self.context, node, e, TEXT) if e.type is None else e for e in r] for r in rows]
         columns = [replace(c, type=c.type or TEXT) for c in columns]
         return literal_lists.rows(self.context, listed, rows, tuple(columns), range(width))
+
+
+def row_binder(context: StatementContext, clause: str, *rows: Source) -> ExpressionBinder:
+    """A binder for expressions outside a query, which see only these rows."""
+    return QueryBinder(context).expressions(Scope.of(context, *rows), clause)
 
 
 def _selected(node: syntax.Values) -> syntax.Select:

@@ -10,24 +10,24 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.query.binder.functions.set_returning import SetCalls
+from exdbsql.engine.query.binder.expressions import NodeBinder
 from exdbsql.engine.query.binder.functions.windows import WindowCalls
 from exdbsql.engine.query.binder.queries import locking_clauses
 from exdbsql.engine.query.binder.queries.from_clause import FromBinder
 from exdbsql.engine.query.binder.queries.group_by import GroupKeys
-from exdbsql.engine.query.binder.queries.grouping import Grouping
 from exdbsql.engine.query.binder.queries.late_outputs import SortInput, has_late_outputs
 from exdbsql.engine.query.binder.queries.limits import Limits
 from exdbsql.engine.query.binder.queries.locking_clauses import InheritedClause, Locking
 from exdbsql.engine.query.binder.queries.order_by import OrderBinder
 from exdbsql.engine.query.binder.queries.select_list import bind_targets
-from exdbsql.engine.query.binder.queries.volatile_inputs import with_volatile_inputs
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import Cut, Distinct, Filter, OrderColumn, OutputColumn, Plan, Project, Sort, Window
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.grouping import Grouping
 from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.engine.query.semantics.scope import Scope
+from exdbsql.engine.query.semantics.set_returning import SetCalls
+from exdbsql.engine.query.semantics.volatile_inputs import with_volatile_inputs
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import TEXT
@@ -56,7 +56,7 @@ class SelectBinder:
             raise context.error(node.into, "SELECT ... INTO is not allowed here", sqlstate.SYNTAX_ERROR)
         plan = FromBinder(context, self._scope, self._queries, self._locking).bind(node.from_)
         if node.where is not None:
-            plan = Filter(plan, (ExpressionBinder(context, self._scope, self._queries, "WHERE").condition(node.where),))
+            plan = Filter(plan, (self._queries.expressions(self._scope, "WHERE").condition(node.where),))
         context.pin_literals = self._pins_outside or _compares_expressions(node)
         try:
             return self._result(plan)
@@ -69,7 +69,7 @@ class SelectBinder:
         sets = SetCalls(context, context.new_rel())
         windows = WindowCalls(context, grouping, context.new_rel())
         windows.define(node.windows)
-        binder = ExpressionBinder(context, scope, self._queries, "SELECT", grouping, sets, windows)
+        binder = NodeBinder(context, scope, self._queries, "SELECT", grouping, sets, windows.add)
         keys = GroupKeys(node, binder, grouping, sets, windows.rel)
         if keys.has_sets:
             grouping.nullable_keys = True
@@ -77,7 +77,7 @@ class SelectBinder:
         outputs = bind_targets(binder, node.targets)
         having = None
         if node.having is not None:
-            having = ExpressionBinder(context, scope, self._queries, "HAVING", grouping).condition(node.having)
+            having = binder.for_clause("HAVING", grouping).condition(node.having)
         ordering, grouping.in_sort_keys, sets.in_keys = OrderBinder(context), True, True
         order = ordering.over_outputs(node.order, binder, outputs)
         distinct_on = [ordering.place(key, binder, outputs, "DISTINCT ON") for key in node.distinct_on]
@@ -96,7 +96,7 @@ class SelectBinder:
         if locks:
             plan = locking_clauses.with_row_ids(plan, locks, context)
         context.pin_literals = self._pins_outside  # No other expression is compared with the limits.
-        order, limits = ordering.numbered(order, outputs), Limits.of(self._queries, node, scope.parent)
+        order, limits = ordering.numbered(order, outputs), Limits.of(context, self._queries, node, scope.parent)
         visible = sum(1 for o in outputs if not o.hidden)
         self._check_distinct(visible, len(outputs) - len(ordering.images), order, distinct_on)
         plan = self._sorted(plan, outputs, order, distinct_on, sets, Limits() if locks else limits)

@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.scalars import records
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics.column_names import column_name
 from exdbsql.engine.query.semantics.name_log import referent

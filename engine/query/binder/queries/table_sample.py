@@ -1,11 +1,10 @@
 """Binds TABLESAMPLE as a filter of the scan. There are no pages, so SYSTEM chooses single rows as BERNOULLI does."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.clause import SubqueryBinder
+from exdbsql.engine.query.binder.expressions import NodeBinder
 from exdbsql.engine.query.binder.system.system_columns import key_of
 from exdbsql.engine.query.ir.expressions import Call, Expr, ScalarSubquery
 from exdbsql.engine.query.ir.plan import Filter, OneRow, OutputColumn, Plan, Project
@@ -16,20 +15,17 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BOOLEAN, DOUBLE, SqlType
 
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.queries.from_clause import FromBinder
 
-
-def sampled(from_: FromBinder, scan: Plan, node: syntax.TableSample) -> Plan:
+def sampled(queries: SubqueryBinder, scope: Scope, scan: Plan, node: syntax.TableSample) -> Plan:
     """A sample of the relation that was added to the scope last."""
-    context, source, method = from_.context, from_.scope.relations[-1], ".".join(node.method)
+    context, source, method = scope.context, scope.relations[-1], ".".join(node.method)
     if source.table is None or source.system is None:
         raise context.unsupported(node, "TABLESAMPLE on a relation other than a stored table or materialized view")
     if method.removeprefix("pg_catalog.") not in ("system", "bernoulli"):
         raise context.error(node, f"tablesample method {method} does not exist", sqlstate.UNDEFINED_OBJECT)
     if len(node.args) != 1:
         raise context.error(node, f"tablesample method {method} requires 1 argument, not {len(node.args)}", "2202H")
-    binder = ExpressionBinder(context, Scope(context, from_.scope.parent), from_.queries, "TABLESAMPLE")
+    binder = NodeBinder(context, Scope(context, scope.parent), queries, "TABLESAMPLE")
     percentage, *repeatable = (
         operators.assigned(context, one, binder.bind(one), DOUBLE, "TABLESAMPLE")
         for one in (node.args[0], node.seed)

@@ -11,9 +11,10 @@ from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.search_path import note_names
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.syntax.parse import Placeholders, parse_query
+from exdbsql.schema.syntax.parse import Placeholders, parse_query, parse_statement
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.versioning.overrides import bind_stored
@@ -113,3 +114,13 @@ class Updatability:
             to for at, to in enumerate(simple.positions) if to is not None and (positions is None or at in positions)
         }
         return events | (self.events(simple.base.name, with_triggers, below) & (EVENTS if below else {"DELETE"}))
+
+
+def view_row_type(dictionary: Dictionary, view: View) -> Composite:
+    """The type of a view's rows."""
+    note_names(view.name)
+    parsed = parse_statement(view.query)
+    context = StatementContext.of(parsed, dictionary, ())
+    context.only_checks = True
+    assert isinstance(parsed.tree, syntax.Query)
+    return type_of_view(dictionary, view, settle(context, QueryBinder(context).bind(parsed.tree, None)))

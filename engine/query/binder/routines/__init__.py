@@ -1,4 +1,1 @@
-"""Binds the calls of user-defined routines, and the variables and expressions in their bodies.
-
-This package may import what `binder` may import.
-"""
+"""Binds the calls of user-defined routines, and the variables in their bodies."""

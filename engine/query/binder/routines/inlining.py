@@ -1,11 +1,10 @@
 """Replaces the call of an SQL function by its body, if that is one expression (PostgreSQL's ``inline_function``)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from copy import copy
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Call, Clock, Compare, Const, Expr, Not, null
 from exdbsql.engine.query.ir.plan import rewrite, walk
 from exdbsql.engine.query.ir.volatility import called_routines, differs_per_call, needs_session
@@ -25,9 +24,6 @@ from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.syntax.tree import walk as syntax_nodes
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.pseudo_types import VOID
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 _MAX_DEPTH: Final = 4
 

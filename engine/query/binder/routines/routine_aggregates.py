@@ -1,19 +1,18 @@
 """Binds the calls of aggregates from CREATE AGGREGATE."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from copy import copy
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.routines import routine_calls
-from exdbsql.engine.query.binder.routines.routine_lookup import Match, values_of
+from exdbsql.engine.query.binder.routines.routine_lookup import values_of
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.functions.operator_functions import OPERATOR_FUNCTIONS
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr, null, true
 from exdbsql.engine.query.ir.plan import AggregateCall, StateMachine
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.overloads import Match
 from exdbsql.engine.query.semantics.routine_bodies import SqlArguments
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.engine.query.semantics.variables import VariableUses
@@ -26,9 +25,6 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import SqlType
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 
 def bound_call(inner: ExpressionBinder, node: syntax.Call, match: Match) -> AggregateCall:

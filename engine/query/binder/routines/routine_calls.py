@@ -1,22 +1,22 @@
 """Binds the calls of the dictionary's functions and procedures: their arguments, defaults and results."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from copy import copy
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
+from exdbsql.engine.query.binder import domain_casts
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.routines import inlining
-from exdbsql.engine.query.binder.routines.routine_lookup import Match, find, parameters_of, signature, values_of
+from exdbsql.engine.query.binder.routines.routine_lookup import find, parameters_of, signature, values_of
 from exdbsql.engine.query.binder.row_types import routine_type
-from exdbsql.engine.query.binder.scalars import domain_casts, structures
 from exdbsql.engine.query.functions.conversions import retyped
 from exdbsql.engine.query.functions.registry import range_entries
 from exdbsql.engine.query.functions.signatures import resolve
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, null
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.alternatives import array_of_elements
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.overloads import Match
 from exdbsql.engine.query.semantics.polymorphism import Polymorphism, polymorphism
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.engine.txn.routine_host import RoutineCall
@@ -33,9 +33,6 @@ from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import EVENT_TRIGGER, TRIGGER
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import RECORD, SqlType, record_of
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 
 def function(binder: ExpressionBinder, node: syntax.Call, match: Match) -> Expr:
@@ -111,7 +108,7 @@ def resolved_call(
         values[at].append(_converted(context, node, arg, base_and_domain(target)[0] if is_output else target))
     args = [one[0] for one in values]
     if found.is_expanded:
-        args[-1] = structures.array_of_elements(binder, node, values[-1])
+        args[-1] = array_of_elements(binder.context, node, values[-1])
     call = typed_call(context.dictionary, routine, types)
     if RECORD in call.argument_types:  # The routine is compiled for the fields of each argument.
         actual = iter([arg.known_type for arg in args])

@@ -1,19 +1,16 @@
 """Finds the routine of the dictionary that a call means, among its overloads and the built-in functions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import cache
-from typing import TYPE_CHECKING, NamedTuple
 
-from exdbsql.engine.query.binder.functions.named_arguments import by_name
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.functions.established_names import established_names
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, Fold
 from exdbsql.engine.query.semantics import overloads
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.engine.query.semantics.overloads import ANY, Candidate
+from exdbsql.engine.query.semantics.overloads import ANY, Candidate, Match
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.extensions.manifests import Manifest
@@ -22,17 +19,6 @@ from exdbsql.schema.model.routines import Argument, Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType, array_of
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
-
-
-class Match(NamedTuple):
-    """A routine, how it takes the arguments of a call, and these arguments."""
-
-    routine: Routine
-    candidate: Candidate
-    args: list[Expr]
 
 
 def visible_routines(names: Names, schema: str | None, name: str) -> list[tuple[int, Routine]]:
@@ -155,3 +141,16 @@ def _no_match(
         return context.error(node, f"{kind} {signature(node, args)} is not unique", sqlstate.AMBIGUOUS_FUNCTION, hint)
     hint = f"No {kind} matches the given name and argument types. {advice}"
     return context.error(node, f"{kind} {signature(node, args)} does not exist", sqlstate.UNDEFINED_FUNCTION, hint)
+
+
+def by_name(context: StatementContext, node: syntax.Call) -> dict[str, syntax.Expression]:
+    """The named arguments, which must come last and differ in name."""
+    named: dict[str, syntax.Expression] = {}
+    for arg in node.args:
+        if isinstance(arg, syntax.NamedArgument):
+            if arg.name in named:
+                raise context.error(arg, f'argument name "{arg.name}" used more than once', sqlstate.SYNTAX_ERROR)
+            named[arg.name] = arg.value
+        elif named:
+            raise context.error(arg, "positional argument cannot follow named argument", sqlstate.SYNTAX_ERROR)
+    return named

@@ -1,18 +1,17 @@
 """Chooses between user-defined and built-in operators (PostgreSQL's manual, section 10.2), and binds the former."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.routines import routine_aggregates, routine_calls
-from exdbsql.engine.query.binder.routines.routine_lookup import Match, domain_of, named_type
+from exdbsql.engine.query.binder.routines.routine_lookup import domain_of, named_type
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind, folder_of
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics import operators, overloads
-from exdbsql.engine.query.semantics.overloads import Candidate
+from exdbsql.engine.query.semantics.overloads import Candidate, Match
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.extensions.manifests import Manifest, listing
@@ -26,9 +25,6 @@ from exdbsql.schema.syntax.operators import implied_operations
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import is_polymorphic
 from exdbsql.schema.types.sql_types import SqlType
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 
 def _names(binder: ExpressionBinder, node: syntax.Operation) -> Names:
@@ -135,7 +131,7 @@ def applied(binder: ExpressionBinder, node: syntax.Operation, *args: Expr) -> Ex
     return routine_aggregates.applied(binder, name, values)[0]
 
 
-def built_in_only(bind: Callable[[ExpressionBinder, Any], Expr]) -> Callable[[ExpressionBinder, Any], Expr]:
+def built_in_only(bind: Callable[[Any, Any], Expr]) -> Callable[[ExpressionBinder, Any], Expr]:
     """`bind` for a construct such as IN. It refuses operands for which PostgreSQL would use a user-defined operator."""
 
     def checked(binder: ExpressionBinder, node: syntax.Expression) -> Expr:

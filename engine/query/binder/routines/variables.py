@@ -1,9 +1,6 @@
 """Binds the references to a routine's variables and to a trigger's transition tables."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.ir.expressions import Call, Expr, Param
 from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan
@@ -13,9 +10,6 @@ from exdbsql.engine.query.semantics.scope import Scope, field_referents
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.syntax import nodes as syntax
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.queries.from_clause import FromBinder
 
 _NO_COLUMN = (sqlstate.UNDEFINED_COLUMN, sqlstate.UNDEFINED_TABLE, sqlstate.FEATURE_NOT_SUPPORTED)
 
@@ -68,13 +62,13 @@ def numbered(context: StatementContext, node: syntax.Parameter) -> Expr:
     return value if variable.collation is None else with_implicit_collation(value, variable.collation)
 
 
-def transition_table(binder: FromBinder, node: syntax.TableRef, alias: str, rel: int) -> Plan | None:
+def transition_table(scope: Scope, node: syntax.TableRef, alias: str, rel: int) -> Plan | None:
     """Add a transition table to the scope. Return None for other names."""
-    tables = binder.context.transition_tables
+    tables = scope.context.transition_tables
     if len(node.parts) > 1 or node.parts[0] not in tables:
         return None
     row_type = tables[node.parts[0]]
     columns = [OutputColumn(name, kind, True) for name, kind in row_type.attributes or ()]
-    binder.add(node, alias, rel, columns)
+    scope.add_item(node, alias, rel, columns)
     rows = Param(row_type, False, list(tables).index(node.parts[0]))
     return FunctionScan(rel, (Call(row_type, False, node.parts[0], "{0}", (rows,)),), (len(columns),), alias, False)

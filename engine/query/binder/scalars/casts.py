@@ -1,18 +1,18 @@
 """Binds casts, typed literals and type names."""
 
-from __future__ import annotations
-
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from exdbsql.engine.query.binder import row_types
-from exdbsql.engine.query.binder.scalars import domain_casts, field_domains, records, structures
+from exdbsql.engine.query.binder import domain_casts, row_types
+from exdbsql.engine.query.binder.clause import ExpressionBinder
+from exdbsql.engine.query.binder.scalars import field_domains, records
 from exdbsql.engine.query.binder.system import catalog_functions
 from exdbsql.engine.query.binder.system.object_identifiers import with_definition_names
 from exdbsql.engine.query.functions.catalog_functions import TYPE_ALIASES
 from exdbsql.engine.query.functions.relative_dates import is_relative_constant
 from exdbsql.engine.query.ir.expressions import Const, Expr
 from exdbsql.engine.query.semantics import operators, other_dialects
+from exdbsql.engine.query.semantics.alternatives import array_of_elements
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DatabaseError
@@ -23,9 +23,6 @@ from exdbsql.schema.types.sql_types import BPCHAR, INTERVAL, RECORD, SqlType, ar
 from exdbsql.schema.types.type_names import is_built_in, parse_declared_type
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.versioning.overrides import active_overrides, overridable
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 _BUILT_IN: Final[dict[str, SqlType]] = {}
 """A cache of the built-in types, by spelling."""
@@ -68,7 +65,7 @@ def _to_records(binder: ExpressionBinder, node: syntax.Cast, target: SqlType) ->
             else records.cast(binder, replace(node, operand=item), element)
             for item in operand.elements
         ]
-        return structures.array_of_elements(binder, node, items) if items else Const(target, False, Array())
+        return array_of_elements(binder.context, node, items) if items else Const(target, False, Array())
     value = binder.bind(operand)
     is_kept = value.type is not None and value.type.is_array == target.is_array and not (element or target).is_composite
     if is_kept and (value.known_type.element or value.known_type).is_record:
@@ -87,7 +84,7 @@ def array_for(binder: ExpressionBinder, node: syntax.Array, target: SqlType) -> 
     if not is_uniform or any(isinstance(e, syntax.Parameter) for e in node.elements):
         nested = any(e.type is not None and e.type.is_array for e in elements)
         elements = [operators.cast(binder.context, node, e, target if nested else target.element) for e in elements]
-    made = structures.array_of_elements(binder, node, elements)
+    made = array_of_elements(binder.context, node, elements)
     if (log := binder.context.name_log) is not None and not target.names_objects:
         for element in elements:
             log.note_type(element, target.element)
@@ -135,3 +132,8 @@ def declared_type(context: StatementContext, node: syntax.TypeName) -> SqlType:
     if len(_BUILT_IN) < 256 and len(node.parts) == 1 and is_built_in(first):
         _BUILT_IN[text] = found
     return row_types.completed(context.dictionary, found)
+
+
+def base_type(context: StatementContext, node: syntax.TypeName) -> SqlType:
+    """Resolve a type name. A domain resolves to its base type."""
+    return base_and_domain(declared_type(context, node))[0]

@@ -1,11 +1,10 @@
 """Binding of the conditional expressions: CASE, COALESCE, NULLIF, GREATEST, LEAST."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.engine.query.binder import literal_lists
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.routines.user_operators import built_in_only
 from exdbsql.engine.query.functions.conversions import comparison_types, convert, promoted, retyped
 from exdbsql.engine.query.ir.expressions import Call, Case, Coalesce, Compare, Expr, null
@@ -17,9 +16,6 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BPCHAR, INTERVAL, TEXT, SqlType
 from exdbsql.schema.versioning.overrides import overridable
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 
 def case(binder: ExpressionBinder, node: syntax.Case) -> Expr:

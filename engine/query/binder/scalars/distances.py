@@ -1,19 +1,15 @@
 """Binds ``<=>``, which is an extension's distance operator, or else IS NOT DISTINCT FROM with the precedence of ``=``."""
 
-from __future__ import annotations
-
 from copy import copy
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics import extension_operators, operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.syntax import nodes as syntax
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 _SYMBOL: Final = "<=>"
 

@@ -1,14 +1,13 @@
 """Binds the checks of the domains of array elements, and of the fields of composite values at any depth."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import IntegrityError
@@ -24,9 +23,6 @@ from exdbsql.schema.types.nested_types import has_field_domains, user_types
 from exdbsql.schema.types.sql_types import BOOLEAN, SqlType
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.record import Record
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 _Tests = Mapping[str, Callable[..., object]]
 

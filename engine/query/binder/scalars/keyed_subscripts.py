@@ -1,18 +1,13 @@
 """Binds ``value[key]`` for the types that define `Subscripts`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 
 def bind(

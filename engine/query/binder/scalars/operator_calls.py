@@ -1,10 +1,9 @@
 """Binds the operators that are written with signs. Left-associative chains are bound without recursion."""
 
-from __future__ import annotations
-
 from decimal import Decimal
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.routines import user_operators
 from exdbsql.engine.query.binder.scalars import field_domains, records, rows, texts
 from exdbsql.engine.query.functions.registry import REGISTRY
@@ -16,9 +15,6 @@ from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.tokens import CODE_POINT_COMPARISONS
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, CIDR, DOUBLE, INET, INTEGER, JSONB, NUMERIC, TEXT
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 _SHORT: Final = 16
 """A long chain nests this many operators. The others are the steps of a `Fold`."""

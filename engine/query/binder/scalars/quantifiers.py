@@ -1,18 +1,28 @@
-"""Binds ``x op ANY (...)`` and ALL, of a subquery or an array."""
-
-from __future__ import annotations
+"""Binds ``x op ANY (...)`` and ALL, of a subquery or an array, and IN of a subquery."""
 
 from collections.abc import Callable
 from dataclasses import replace
 from operator import eq, ge, gt, le, lt, ne
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from exdbsql.engine.query.binder.queries.volatile_inputs import with_value
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.routines import user_operators
 from exdbsql.engine.query.binder.scalars import operator_calls, rows, structures, texts
 from exdbsql.engine.query.functions.conversions import compared_as
 from exdbsql.engine.query.functions.signatures import is_extension_type
-from exdbsql.engine.query.ir.expressions import Call, Case, Column, Const, Expr, IsNull, Not, Quantified, null, true
+from exdbsql.engine.query.ir.expressions import (
+    Call,
+    Case,
+    Column,
+    Const,
+    Expr,
+    InSubquery,
+    IsNull,
+    Not,
+    Quantified,
+    null,
+    true,
+)
 from exdbsql.engine.query.ir.plan import (
     CteScan,
     Derived,
@@ -29,16 +39,16 @@ from exdbsql.engine.query.ir.volatility import differs_per_row, has_effects
 from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.semantics import extension_operators, operators
 from exdbsql.engine.query.semantics.context import COMPARE
+from exdbsql.engine.query.semantics.in_literals import stranger
 from exdbsql.engine.query.semantics.labels import has_label
 from exdbsql.engine.query.semantics.outputs import comparable_with_query, settle
+from exdbsql.engine.query.semantics.single_evaluation import must_be_repeated
+from exdbsql.engine.query.semantics.volatile_inputs import with_value
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import is_polymorphic
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT, array_of
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 _COMPARE: Final[dict[str, Callable[[Any, Any], Any]]] = {"==": eq, "!=": ne, "<": lt, "<=": le, ">": gt, ">=": ge}
 
@@ -75,7 +85,7 @@ def _of_query(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Q
     if node.op in texts.MATCH_OPERATORS:
         return _of_items(binder, node, _left(binder, node), structures.array_of_query(binder, query))
     if rows.is_row(node.left) and (node.op, node.is_all) in (("=", False), ("<>", True)):
-        found = binder.in_query(node, node.left, query)
+        found = in_query(binder, node, node.left, query)
         return Not(BOOLEAN, found.nullable, found) if node.is_all else found
     plan = binder.query(query)
     if op is not None and not rows.is_row(node.left):
@@ -156,3 +166,37 @@ def _for_each(node: syntax.Quantified, source: Plan, test: Expr, *, is_repeated:
     """``true = ANY (SELECT test FROM source)``, or ALL."""
     tests = Project(source, (test,), (OutputColumn("test", BOOLEAN, test.nullable),), 1)
     return Quantified(BOOLEAN, True, "==", true(), tests, node.is_all, is_repeated)
+
+
+def in_query(
+    binder: ExpressionBinder, node: syntax.Expression, operand: syntax.Expression, query: syntax.Query
+) -> Expr:
+    """``operand IN (query)``."""
+    plan = binder.query(query)
+    columns = output_columns(plan)
+    values = (
+        rows.values(binder, operand, None)
+        if isinstance(operand, syntax.Row) and any(map(_is_star, operand.fields))
+        else None
+    )
+    nodes = operand.fields if isinstance(operand, syntax.Row) else [operand]
+    if len(values or nodes) != len(columns):
+        many = "many" if len(columns) > len(values or nodes) else "few"
+        raise binder.context.error(node, f"subquery has too {many} columns", sqlstate.SYNTAX_ERROR)
+    skip: set[int] = set()
+    if values is None:
+        strangers = [stranger(binder.context, part, c.type or TEXT) for part, c in zip(nodes, columns, strict=True)]
+        values = [found or binder.bind(part) for found, part in zip(strangers, nodes, strict=True)]
+        skip = {i for i, found in enumerate(strangers) if found is not None}
+    for value, column in zip(values, columns, strict=True):
+        user_operators.require_built_in(binder, "=", value, Const(column.type, True, None))
+    args, plan = comparable_with_query(binder.context, node, "=", values, plan, skip)
+    if used_rels(plan) and must_be_repeated(*args):
+        test = syntax.Quantified(start=node.start, op="=", left=operand, right=query, is_all=False)
+        return row_by_row(binder, test, list(args), plan)
+    nullable = any(a.nullable for a in args) or any(c.nullable for c in columns)
+    return InSubquery(BOOLEAN, nullable, args, plan)
+
+
+def _is_star(node: syntax.Expression) -> bool:
+    return isinstance(node, syntax.Star) or (isinstance(node, syntax.Field) and node.name is None)

@@ -3,11 +3,9 @@
 A row value has a composite type or the type ``record``. The latter lists the fields where they are known, which field selection requires.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.scalars import whole_rows
 from exdbsql.engine.query.functions.conversions import record_call
 from exdbsql.engine.query.ir.expressions import Call, Case, Expr, IsNull, null
@@ -25,9 +23,6 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.catalog_types import NUMBERED_ELEMENT
 from exdbsql.schema.types.composite_types import Composite, wrong_field_count
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, SqlType, record_of
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 
 def of_fields(context: StatementContext, fields: Sequence[Expr], names: Sequence[str] | None = None) -> Expr:

@@ -4,11 +4,8 @@ A comparison of row constructors is expanded column by column, so that a NULL ca
 as records, in which NULLs are equal. See PostgreSQL's manual, sections 9.24.5 and 9.24.6.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from exdbsql.engine.query.binder import literal_lists
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.routines import user_operators
 from exdbsql.engine.query.binder.scalars import records, whole_rows
 from exdbsql.engine.query.ir.expressions import (
@@ -38,9 +35,6 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 from exdbsql.schema.versioning.overrides import overridable
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 
 def is_row(node: syntax.Expression) -> bool:

@@ -1,11 +1,10 @@
 """Binds arrays, subscripts and IS JSON."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.scalars import keyed_subscripts
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, ScalarSubquery
@@ -13,7 +12,7 @@ from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.library.json_texts import is_json as text_is_json
 from exdbsql.engine.query.library.jsonb_reading import jsonb_path
 from exdbsql.engine.query.semantics import operators
-from exdbsql.engine.query.semantics.alternatives import unify_alternatives
+from exdbsql.engine.query.semantics.alternatives import array_of_elements, element_type
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.catalog_types import is_vector
@@ -25,13 +24,8 @@ from exdbsql.schema.types.sql_types import (
     JSONB,
     NAME,
     TEXT,
-    SqlType,
     array_of,
 )
-from exdbsql.schema.versioning.overrides import in_startup_schema
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 _INTEGER: Final = re.compile(r"\s*[+-]?[0-9]+")
 
@@ -45,31 +39,7 @@ def array(binder: ExpressionBinder, node: syntax.Array) -> Expr:
         raise binder.context.error(
             node, "cannot determine type of empty array", "42P18", "cast it to the type: ARRAY[]::integer[]"
         )
-    return array_of_elements(binder, node, [binder.bind(e) for e in node.elements])
-
-
-def array_of_elements(binder: ExpressionBinder, node: syntax.Expression, elements: list[Expr]) -> Expr:
-    """An array of bound elements."""
-    unified, target = unify_alternatives(binder.context, node, elements, "ARRAY")
-    if target is None:
-        unified, target = [operators.resolved(binder.context, node, e, TEXT) for e in unified], TEXT
-    slots = ", ".join(f"{{{i}}}" for i in range(len(unified)))
-    name = "array_of"
-    return Call(
-        array_of(_element_type(target, [one.type for one in elements])),
-        False,
-        "array",
-        f"{name}({slots})",
-        tuple(unified),
-        strict=False,
-        names=((name, arrays.array_of),),
-    )
-
-
-def _element_type(common: SqlType, types: list[SqlType | None]) -> SqlType:
-    """The element type of an array constructor. It keeps the modifiers that all elements share."""
-    first = types[0] if len(set(types)) == 1 and not in_startup_schema() else None
-    return first if first is not None and first.unconstrained == common.unconstrained else common.unconstrained
+    return array_of_elements(binder.context, node, [binder.bind(e) for e in node.elements])
 
 
 def array_query(binder: ExpressionBinder, node: syntax.ArrayQuery) -> Expr:
@@ -81,7 +51,7 @@ def array_of_query(binder: ExpressionBinder, query: syntax.Query) -> Expr:
     """The values of a query's only column, as an array."""
     plan = binder.query(query)
     column = binder.one_column(plan, query)
-    return ScalarSubquery(array_of(_element_type(column.known_type, [column.type])), False, plan, whole=True)
+    return ScalarSubquery(array_of(element_type(column.known_type, [column.type])), False, plan, whole=True)
 
 
 def subscript(binder: ExpressionBinder, node: syntax.Subscript) -> Expr:

@@ -1,11 +1,9 @@
-"""Binds the string operations that no signature describes: pattern matching, COLLATE and concatenation."""
-
-from __future__ import annotations
+"""Binds the string operations that no signature describes: pattern matching, COLLATE and substrings."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from exdbsql.engine.query.binder.functions import variadic
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Call, Expr, Not
 from exdbsql.engine.query.library.array_values import quantified_array
 from exdbsql.engine.query.library.similar_patterns import like_escape, similar_to, similar_to_escape
@@ -18,11 +16,8 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
-from exdbsql.schema.types.sql_types import BOOLEAN, BYTEA, INET, TEXT, array_of
+from exdbsql.schema.types.sql_types import BOOLEAN, BYTEA, TEXT, array_of
 from exdbsql.schema.versioning.overrides import overridable
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 _MATCHERS: Final[dict[str, Callable[..., Any]]] = {
     "like": runtime.like,
@@ -138,30 +133,7 @@ def _position(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     return binder.call(node, "strpos", [extension_operators.as_text(binder.bind(part)) for part in node.args])
 
 
-def _concat(binder: ExpressionBinder, node: syntax.Call) -> Expr:
-    """``concat`` and ``concat_ws``, which take anything."""
-    if node.is_variadic:
-        return variadic.concatenated(binder, node)
-    args = []
-    for part in node.args:
-        bound = binder.bind(part)
-        if bound.type == BOOLEAN:
-            bound = Call(TEXT, bound.nullable, "cast", "('t' if {0} else 'f')", (bound,))
-        elif bound.type == INET:  # Unlike a cast, the output omits a netmask of full length.
-            bound = Call(TEXT, bound.nullable, "cast", "str({0})", (bound,))
-        is_text = bound.type is not None and bound.type.is_text  # a char(n) keeps its trailing spaces
-        args.append(bound if is_text else operators.coerced(binder.context, part, bound, TEXT))
-    name = node.name
-    if len(args) <= (name == "concat_ws"):
-        raise binder.context.error(node, f"function {name} needs more arguments", sqlstate.UNDEFINED_FUNCTION)
-    slots = ", ".join(f"{{{i}}}" for i in range(len(args)))
-    nullable = name == "concat_ws" and args[0].nullable
-    return Call(TEXT, nullable, name, f"{name}({slots})", tuple(args), strict=False)
-
-
 FORMS: Final[dict[str, Callable[[Any, Any], Expr]]] = {
-    "concat": _concat,
-    "concat_ws": _concat,
     "position": _position,
     "substring": _substring,
 }

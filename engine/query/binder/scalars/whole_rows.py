@@ -4,12 +4,10 @@ A column that is never NULL shows whether the join found a row. A relation witho
 purpose, but only if the statement may refer to its whole row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Column, Expr, IsNull, true
 from exdbsql.engine.query.ir.plan import (
     CteScan,
@@ -29,9 +27,6 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 
 def source_of(binder: ExpressionBinder, node: syntax.Expression) -> Source | None:

@@ -1,4 +1,1 @@
-"""Binds the SQL/JSON functions. The rest of the binder imports this package on first use.
-
-It may import the other packages that bind expressions.
-"""
+"""Binds the SQL/JSON functions. The rest of the binder imports this package on first use."""

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.sql_json import formats
 from exdbsql.engine.query.functions.signatures import Function, Poly, Resolved
 from exdbsql.engine.query.ir.expressions import Call, Expr

@@ -1,7 +1,8 @@
 """Binds FORMAT JSON and RETURNING, which convert between documents and strings."""
 
-from exdbsql.engine.query.binder.scalars import casts, domain_casts
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder import domain_casts
+from exdbsql.engine.query.binder.clause import ExpressionBinder
+from exdbsql.engine.query.binder.scalars import casts
 from exdbsql.engine.query.functions.conversions import apply_modifiers
 from exdbsql.engine.query.ir.expressions import Const, Expr
 from exdbsql.engine.query.semantics import operators

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.sql_json import constructors, path_queries
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.schema import sqlstate

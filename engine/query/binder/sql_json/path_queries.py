@@ -3,8 +3,9 @@
 import re
 from typing import Any, Final
 
-from exdbsql.engine.query.binder.scalars import domain_casts, field_domains
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder import domain_casts
+from exdbsql.engine.query.binder.clause import ExpressionBinder
+from exdbsql.engine.query.binder.scalars import casts, field_domains
 from exdbsql.engine.query.binder.sql_json import formats
 from exdbsql.engine.query.functions.conversions import apply_modifiers
 from exdbsql.engine.query.functions.output_forms import for_output
@@ -82,7 +83,7 @@ class _CallBuilder:
 
     def path(self, node: syntax.Expression) -> str:
         """A path that is computed, or that has dates, may depend on the session's time zone."""
-        if isinstance(node, syntax.Cast) and self._binder.type_of(node.type) == _JSONPATH:
+        if isinstance(node, syntax.Cast) and casts.base_type(self._context, node.type) == _JSONPATH:
             node = node.operand
         if isinstance(node, syntax.String):
             return self._name(self._constant_path(node))

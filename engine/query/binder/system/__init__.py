@@ -1,4 +1,1 @@
-"""Binds system relations, system columns and system information functions.
-
-This package may import what `binder` may import.
-"""
+"""Binds system relations, system columns and system information functions."""

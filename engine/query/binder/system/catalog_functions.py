@@ -1,12 +1,11 @@
 """Binds the system information functions that need the dictionary."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.system.path_functions import following_session
 from exdbsql.engine.query.binder.system.role_functions import (
     CURRENT_USER,
@@ -29,9 +28,6 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.sql_types import OID, REGCLASS, TEXT, SqlType
 from exdbsql.schema.versioning.overrides import overridable
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 
 @overridable

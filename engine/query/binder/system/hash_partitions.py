@@ -1,12 +1,11 @@
 """Binds ``satisfies_hash_partition(parent, modulus, remainder, key values)``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import cache, partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from exdbsql.engine.partitions.bounds import bounds_of
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
@@ -16,9 +15,6 @@ from exdbsql.schema.model.search_path import ALL_NAMES, note_names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.partition_hash import key_hasher
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, OID, SqlType
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 
 _invalid = partial(DataError, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
 

@@ -1,7 +1,8 @@
 """Binds ``current_user`` and ``session_user``, and implements the privilege inquiry functions."""
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.lookups import Lookups
 from exdbsql.engine.query.ir.expressions import Call, Expr
@@ -19,9 +20,6 @@ from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import NAME
 
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
-
 CURRENT_USER: Final = Call(NAME, False, "current_user", "txn.given_values.current_user", ())
 _SESSION_USER: Final = Call(NAME, False, "session_user", "txn.given_values.session_user", ())
 
@@ -35,7 +33,7 @@ INQUIRIES: Final = {
 }
 
 
-def user(binder: "ExpressionBinder", node: syntax.ValueKeyword) -> Expr:
+def user(binder: ExpressionBinder, node: syntax.ValueKeyword) -> Expr:
     """Bind ``current_user``, one of its synonyms, or ``session_user``."""
     return _SESSION_USER if node.name == "session_user" else CURRENT_USER
 

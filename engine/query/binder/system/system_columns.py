@@ -2,7 +2,7 @@
 
 Rows have no pages and store no transaction IDs. ``ctid`` identifies a row, ``xmin`` changes with each update, and
 ``xmax`` tells an inserted row from an updated one in RETURNING. A use that needs more than that is rejected, here or in
-:mod:`exdbsql.engine.query.binder.system.version_flow`.
+:mod:`exdbsql.engine.query.binder.versions.version_flow`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Binds system relations and sequences in FROM, and the system column ``tableoid``."""
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from exdbsql.engine.query.binder.system.partition_columns import leaf_oid
 from exdbsql.engine.query.catalog.readers import CatalogReader
@@ -26,17 +26,13 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, OID, SqlType
 from exdbsql.schema.versioning.overrides import overridable
 
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.queries.from_clause import FromBinder
-
 _Reader = Callable[[Any], list[tuple[Any, ...]]]
 
 
 def new_source(names: Names) -> CatalogSource:
     """The source of the catalogs under a search path."""
-    from exdbsql.engine.query.binder.system.catalog_source import BoundSource  # It imports the whole binder.
-
-    return BoundSource(names)
+    source: CatalogSource = names.dictionary.binder.catalog_source(names)
+    return source
 
 
 def catalog_source(context: StatementContext) -> PerDictionary[CatalogSource]:
@@ -49,9 +45,9 @@ def catalog_source(context: StatementContext) -> PerDictionary[CatalogSource]:
 
 
 @overridable
-def system_relation(binder: "FromBinder", node: syntax.TableRef, alias: str, rel: int) -> Plan | None:
+def system_relation(scope: Scope, node: syntax.TableRef, alias: str, rel: int) -> Plan | None:
     """Add a system relation, sequence or unpopulated materialized view to the scope. Return None for other names."""
-    context, dictionary = binder.context, binder.context.dictionary
+    context, dictionary = scope.context, scope.context.dictionary
     parts = node.parts
     stored = context.relation_name(node)
     schema = parts[-2] if len(parts) > 1 else None
@@ -66,10 +62,10 @@ def system_relation(binder: "FromBinder", node: syntax.TableRef, alias: str, rel
         oid, read = context.dictionary.oid_of.relation(stored), _sequence_reader(context, stored)
         columns = [(column.name, column.type) for column in SEQUENCE_COLUMNS]
     elif (system := _declared(stored, schema, parts[-1])) is not None:
-        return _catalog_scan(binder, node, alias, rel, system)
+        return _catalog_scan(scope, node, alias, rel, system)
     else:
         return None
-    _add(binder, node, alias, rel, oid, columns).schemas = (schema or "pg_catalog",)
+    _add(scope, node, alias, rel, oid, columns).schemas = (schema or "pg_catalog",)
     return _scan(rel, parts[-1], len(columns), read)
 
 
@@ -79,13 +75,13 @@ def _declared(stored: str, schema: str | None, name: str) -> SystemRelation | No
     return stored_system_relation(stored)
 
 
-def _catalog_scan(binder: "FromBinder", node: syntax.TableRef, alias: str, rel: int, relation: SystemRelation) -> Plan:
-    context = binder.context
+def _catalog_scan(scope: Scope, node: syntax.TableRef, alias: str, rel: int, relation: SystemRelation) -> Plan:
+    context = scope.context
     stored, catalog, used = context.names.stored(relation), catalog_source(context), set[int]()
     read = context.per_dictionary(f"reader {id(used)}", lambda known: CatalogReader(catalog.at(known), relation, used))
     if relation.is_restricted:
         context.requirements.append(Requirement(ObjectKey(relation.kind, stored), "SELECT"))
-    source = _add(binder, node, alias, rel, relation.oid, [(one.name, one.type) for one in system_columns(relation)])
+    source = _add(scope, node, alias, rel, relation.oid, [(one.name, one.type) for one in system_columns(relation)])
     source.schemas, source.used = (relation.schema,), used
     source.is_catalog = (relation.schema, relation.kind) == ("pg_catalog", "table")
     source.row_type = row_type(table) if (table := system_table(stored)) else None
@@ -98,12 +94,12 @@ def _catalog_scan(binder: "FromBinder", node: syntax.TableRef, alias: str, rel: 
 
 
 def _add(
-    binder: "FromBinder", node: syntax.TableRef, alias: str, rel: int, oid: int, columns: Sequence[tuple[str, SqlType]]
+    scope: Scope, node: syntax.TableRef, alias: str, rel: int, oid: int, columns: Sequence[tuple[str, SqlType]]
 ) -> Source:
     """Add the columns to the scope. A row has its ``tableoid`` after them."""
-    binder.context.made[f"tableoid {rel}"] = Column(OID, True, rel, len(columns), "tableoid")
+    scope.context.made[f"tableoid {rel}"] = Column(OID, True, rel, len(columns), "tableoid")
     outputs = [OutputColumn(name, t, True, (oid, number)) for number, (name, t) in enumerate(columns, 1)]
-    return binder.add(node, alias, rel, outputs)
+    return scope.add_item(node, alias, rel, outputs)
 
 
 def _scan(rel: int, name: str, width: int, read: _Reader, template: str = "system_rows(txn)") -> Plan:

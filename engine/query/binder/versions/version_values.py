@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import reduce
 from typing import Final, NamedTuple
 
-from exdbsql.engine.query.binder.system.row_identity import XMIN, Cell, Row
+from exdbsql.engine.query.binder.versions.row_identity import XMIN, Cell, Row
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.schema.types.sql_types import SqlType
 

@@ -7,10 +7,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from dataclasses import field, replace
+from typing import Any, Final
 
 from exdbsql.engine.query.binder import literal_lists
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.functions import calls, datetimes
 from exdbsql.engine.query.binder.routines import user_operators, variables
 from exdbsql.engine.query.binder.scalars import (
@@ -32,14 +33,12 @@ from exdbsql.engine.query.binder.system.system_relations import table_oid
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES
 from exdbsql.engine.query.functions.conversions import common_type, convert, retyped
 from exdbsql.engine.query.functions.registry import REGISTRY, Types
-from exdbsql.engine.query.functions.signatures import Function, Resolved, resolve, takes
+from exdbsql.engine.query.functions.signatures import Function, resolve, takes
 from exdbsql.engine.query.ir.expressions import (
-    Call,
     Const,
     Exists,
     Expr,
     InList,
-    InSubquery,
     IsDistinct,
     IsNull,
     IsTruth,
@@ -48,21 +47,17 @@ from exdbsql.engine.query.ir.expressions import (
     ScalarSubquery,
     null,
 )
-from exdbsql.engine.query.ir.plan import AggregateCall, Plan, output_columns, used_rels
+from exdbsql.engine.query.ir.plan import used_rels
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics import single_evaluation as once
-from exdbsql.engine.query.semantics.context import COMPARE, StatementContext
-from exdbsql.engine.query.semantics.in_literals import stranger
-from exdbsql.engine.query.semantics.outputs import comparable_with_query
+from exdbsql.engine.query.semantics.context import COMPARE
 from exdbsql.engine.query.semantics.partition_rows import as_common_rows
-from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.identifiers import did_you_mean
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.threads.recursion import recursive
-from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import (
     BOOLEAN,
     BPCHAR,
@@ -72,67 +67,19 @@ from exdbsql.schema.types.sql_types import (
 )
 from exdbsql.schema.versioning.overrides import overridable
 
-if TYPE_CHECKING:
-    from exdbsql.engine.query.binder.functions.set_returning import Columns, SetCalls
-    from exdbsql.engine.query.binder.functions.windows import WindowCalls
-    from exdbsql.engine.query.binder.queries.grouping import Grouping
 
+@lazy_dataclass()
+class NodeBinder(ExpressionBinder):
+    """Passes each node to the function for its class."""
 
-class SubqueryBinder(Protocol):
-    """The interface for binding a subquery in an expression."""
+    _methods: Methods = field(init=False)
 
-    def bind(self, node: syntax.Query, parent: Scope | None) -> Plan:
-        """The plan of a query that sees `parent`."""
-
-
-class ExpressionBinder:
-    """Binds the expressions of one clause. `grouping` is set if aggregates are allowed."""
-
-    def __init__(
-        self,
-        context: StatementContext,
-        scope: Scope,
-        queries: SubqueryBinder,
-        clause: str,
-        grouping: Grouping | None = None,
-        sets: SetCalls | None = None,
-        windows: WindowCalls | None = None,
-    ) -> None:
-        self.context = context
-        self.scope = scope
-        self.queries = queries
-        self.clause = clause
-        self.grouping = grouping
-        self.sets = sets
-        self.windows = windows
-        self._methods = binding_methods() if context.node_types is None else _RECORDING
+    def __post_init__(self) -> None:
+        self._methods = binding_methods() if self.context.node_types is None else _RECORDING
 
     @recursive
     def bind(self, node: syntax.Expression) -> Expr:
-        """The typed expression for a node."""
         return self._methods[type(node)](self, node)
-
-    def condition(self, node: syntax.Expression) -> Expr:
-        """A boolean expression."""
-        return operators.boolean(self.context, node, self.bind(node), self.clause)
-
-    def typed(self, node: syntax.Expression, default: SqlType = TEXT) -> Expr:
-        """An expression that has the type `default` if it has none of its own."""
-        expr = self.bind(node)
-        return operators.resolved(self.context, node, expr, default) if expr.type is None else expr
-
-    def for_clause(self, clause: str) -> ExpressionBinder:
-        """A binder of the same scope that allows no aggregates, windows or sets."""
-        return ExpressionBinder(self.context, self.scope, self.queries, clause)
-
-    def query(self, node: syntax.Query) -> Plan:
-        """The plan of a subquery of this clause."""
-        scope, outer = self.scope, self.scope.add_aggregate
-        scope.add_aggregate = self.add_aggregate
-        try:
-            return self.queries.bind(node, scope)
-        finally:
-            scope.add_aggregate = outer
 
     # leaves
 
@@ -252,7 +199,7 @@ class ExpressionBinder:
             case syntax.InList():
                 found = self.in_list(node)
             case _:
-                found = self.in_query(node, node.operand, node.query)
+                found = quantifiers.in_query(self, node, node.operand, node.query)
         return Not(BOOLEAN, found.nullable, found) if node.negated else found
 
     def in_list(self, node: syntax.InList) -> Expr:
@@ -325,43 +272,6 @@ class ExpressionBinder:
         tests = tuple(InList(BOOLEAN, any(e.nullable for e in (arg, *group)), arg, group) for group in groups)
         return tests[0] if len(tests) == 1 else Logical(BOOLEAN, any(e.nullable for e in tests), "or", tests)
 
-    def in_query(self, node: syntax.Expression, operand: syntax.Expression, query: syntax.Query) -> Expr:
-        plan = self.query(query)
-        columns = output_columns(plan)
-        values = (
-            rows.values(self, operand, None)
-            if isinstance(operand, syntax.Row) and any(map(_is_star, operand.fields))
-            else None
-        )
-        nodes = operand.fields if isinstance(operand, syntax.Row) else [operand]
-        if len(values or nodes) != len(columns):
-            many = "many" if len(columns) > len(values or nodes) else "few"
-            raise self.context.error(node, f"subquery has too {many} columns", sqlstate.SYNTAX_ERROR)
-        skip: set[int] = set()
-        if values is None:
-            strangers = [stranger(self.context, part, c.type or TEXT) for part, c in zip(nodes, columns, strict=True)]
-            values = [found or self.bind(part) for found, part in zip(strangers, nodes, strict=True)]
-            skip = {i for i, found in enumerate(strangers) if found is not None}
-        for value, column in zip(values, columns, strict=True):
-            user_operators.require_built_in(self, "=", value, Const(column.type, True, None))
-        args, plan = comparable_with_query(self.context, node, "=", values, plan, skip)
-        if used_rels(plan) and once.must_be_repeated(*args):
-            return quantifiers.row_by_row(
-                self,
-                syntax.Quantified(start=node.start, op="=", left=operand, right=query, is_all=False),
-                list(args),
-                plan,
-            )
-        nullable = any(a.nullable for a in args) or any(c.nullable for c in columns)
-        return InSubquery(BOOLEAN, nullable, args, plan)
-
-    def one_column(self, plan: Plan, node: syntax.Node) -> Expr:
-        """A placeholder expression with the type of a subquery's only column."""
-        columns = output_columns(plan)
-        if len(columns) != 1:
-            raise self.context.error(node, "subquery must return only one column", sqlstate.SYNTAX_ERROR)
-        return Const(columns[0].type or TEXT, True, None)
-
     def subquery(self, node: syntax.Subquery) -> Expr:
         plan = self.query(node.query)
         return ScalarSubquery(self.one_column(plan, node).type, True, plan)
@@ -372,14 +282,9 @@ class ExpressionBinder:
             query = replace(query, targets=[syntax.Target(query.start, syntax.Null(query.start), None, 0, 0)])
         return Exists(BOOLEAN, False, self.query(query))
 
-    # types and functions
-
-    def type_of(self, node: syntax.TypeName) -> SqlType:
-        """Resolve a type name. A domain resolves to its base type."""
-        return base_and_domain(casts.declared_type(self.context, node))[0]
+    # functions
 
     def overloads(self, node: syntax.Expression, name: str, types: Types = ()) -> Sequence[Function]:
-        """The overloads of a function, including user-defined ones, for arguments of these types."""
         registered = REGISTRY.functions_for(name, types, self.context.names.extensions)
         found = [*self.context.functions.get(name, ()), *registered]
         if not found and any(
@@ -393,7 +298,6 @@ class ExpressionBinder:
         return found
 
     def call(self, node: syntax.Expression, name: str, args: list[Expr]) -> Expr:
-        """A call of a scalar function from the table."""
         types = [a.type for a in args]
         overloads = self.overloads(node, name, types)
         found = resolve(overloads, types) or resolve(REGISTRY.all_functions(name, self.context.names.extensions), types)
@@ -406,37 +310,7 @@ class ExpressionBinder:
             if found.function.types_too:  # It may build a row.
                 return field_domains.checked(self.context.dictionary, made)
             return null(made.type) if made.strict and absent else made
-        return self.set_call(node, made, found)
-
-    def set_call(self, node: syntax.Expression, made: Call, found: Resolved) -> Expr:
-        """The value of a built-in set-returning function."""
         return self.set_value(node, made, found.columns)
-
-    def set_value(self, node: syntax.Expression, made: Call, columns: Columns) -> Expr:
-        """The value of a call that returns a list of rows."""
-        if self.sets is None:
-            raise self.context.error(
-                node,
-                f"set-returning functions are not allowed in {self.clause}",
-                sqlstate.FEATURE_NOT_SUPPORTED,
-                "move it into FROM",
-            )
-        return self.sets.add(node, made, columns)
-
-    def add_aggregate(self, node: syntax.Call, call: AggregateCall) -> Expr:
-        """The value of an aggregate over the rows of this clause's query."""
-        if self.grouping is None:
-            raise self.misplaced_aggregate(node)
-        return self.grouping.add(node, call)
-
-    def misplaced_aggregate(self, node: syntax.Call) -> DatabaseError:
-        return self.context.error(
-            node, f"aggregate functions are not allowed in {self.clause}", sqlstate.GROUPING_ERROR
-        )
-
-
-def _is_star(node: syntax.Expression) -> bool:
-    return isinstance(node, syntax.Star) or (isinstance(node, syntax.Field) and node.name is None)
 
 
 _MISPLACED: Final[dict[type[syntax.Expression], str]] = {
@@ -446,8 +320,8 @@ _MISPLACED: Final[dict[type[syntax.Expression], str]] = {
     syntax.NamedArgument: "a named argument",
     syntax.JsonMember: "key : value",
 }
-_B: Final = ExpressionBinder
-Methods = dict[type[syntax.Expression], Callable[[ExpressionBinder, Any], Expr]]
+_B: Final = NodeBinder
+Methods = dict[type[syntax.Expression], Callable[[Any, Any], Expr]]
 _METHODS: Final[Methods] = {
     **dict.fromkeys(_MISPLACED, _B.misplaced),
     syntax.BitString: _B.bit_string,

@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import count, product, zip_longest
 from typing import Any, Final
 
-from exdbsql.engine.query.binder.system.row_identity import CTID, XMIN, Cell, Row, RowIdentity
-from exdbsql.engine.query.binder.system.version_values import (
+from exdbsql.engine.query.binder.versions.row_identity import CTID, XMIN, Cell, Row, RowIdentity
+from exdbsql.engine.query.binder.versions.version_values import (
     NOTHING,
     TRANSACTION,
     Trace,

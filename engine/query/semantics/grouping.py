@@ -11,7 +11,6 @@ from collections.abc import Collection
 from dataclasses import field
 from typing import TypeGuard, TypeVar
 
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import AggregateCall, rewrite, used_rels
 from exdbsql.engine.query.ir.volatility import differs_per_call
@@ -60,10 +59,9 @@ class Grouping:
         nullable = call.name not in ("count", "regr_count")
         return Column(call.type, nullable, self.rel, _KEY_PLACE + at, call.name)
 
-    def grouping_mask(self, node: syntax.Call, binder: ExpressionBinder) -> Expr:
+    def grouping_mask(self, args: list[Expr]) -> Expr:
         """Bind ``GROUPING(a, b)``: a bit mask of the ungrouped keys. The last argument is the lowest bit."""
         self.mask_used = True
-        args = [binder.bind(arg) for arg in node.args]
         return Call(INTEGER, False, "grouping", "0", tuple(args), strict=False)
 
     @staticmethod

@@ -16,7 +16,6 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Literal
 
 from exdbsql.engine.query.binder.queries.locking_clauses import locked_tables
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Case, Const, Expr, Logical, conjuncts, true
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, used_rels
 from exdbsql.engine.query.ir.statements import Change, Insert, Merge, WriteCheck, events_of
@@ -177,11 +176,8 @@ def policy_row(table: Table, rel: int) -> Source:
 
 def policy_condition(queries: QueryBinder, tree: syntax.Expression, row: Source) -> Expr:
     """Bind the expression of a policy. `queries` has the context of its text."""
-    context = queries.context
-    scope = Scope(context)
-    scope.add(row)
     try:
-        return in_utc(ExpressionBinder(context, scope, queries, "POLICY").condition, tree)
+        return in_utc(queries.expressions(Scope.of(queries.context, row), "POLICY").condition, tree)
     except DatabaseError as error:
         error.position = error.statement = None  # The client does not know the stored text.
         raise

@@ -4,10 +4,10 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
-from exdbsql.engine.query.binder.routines.declared_types import DeclaredTypes
-from exdbsql.engine.query.binder.system.version_check import Bind, Parts, mentions_versions
-from exdbsql.engine.query.binder.system.version_flow import VersionFlow
-from exdbsql.engine.query.binder.system.version_values import NOTHING, Value, field, record, versions
+from exdbsql.engine.query.binder.declared_types import DeclaredTypes
+from exdbsql.engine.query.binder.versions.version_check import Bind, Parts, mentions_versions
+from exdbsql.engine.query.binder.versions.version_flow import VersionFlow
+from exdbsql.engine.query.binder.versions.version_values import NOTHING, Value, field, record, versions
 from exdbsql.engine.query.ir.plan import Plan, output_columns
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.routine_bodies import SqlArguments, body_statements

@@ -22,15 +22,13 @@ def checked(dictionary: Dictionary, domain: Domain, value: Expr) -> Expr:
 
 
 def _checked(dictionary: Dictionary, domain: Domain, value: Expr) -> Expr:
-    from exdbsql.engine.query.binder.definitions import bound_check  # That module imports the binder.
-
     table = as_table(domain)
     args = [value, Const(TEXT, False, domain.name)]
     operand = Call(
         value.type, True, "cast", "{0}", (value,), strict=False
     )  # nullable, like the column that it replaces
     for check in table.checks:
-        condition = bound_check(dictionary, table, check.expression)
+        condition = dictionary.binder.bound_check(dictionary, table, check.expression)
         args += [
             Const(TEXT, False, check.name),
             rewrite(condition, lambda e: operand if isinstance(e, Column) else None),

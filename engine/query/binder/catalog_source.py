@@ -5,10 +5,10 @@ from dataclasses import replace
 from functools import cached_property, lru_cache
 from typing import Final
 
+from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.printing.deparse import ARGUMENTS_ID, deparse
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.queries.view_rules import Updatability
-from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.catalog.system_dictionary import system_dictionary
 from exdbsql.engine.query.catalog.view_text import with_column_names
@@ -109,7 +109,7 @@ class BoundSource(CatalogSource):
                 scope.add(table_source(table, alias, context.new_rel()))
         assert isinstance(parsed.tree, syntax.Select)
         nodes = [target.value for target in parsed.tree.targets]
-        return ExpressionBinder(context, scope, QueryBinder(context), "a definition"), nodes
+        return QueryBinder(context).expressions(scope, "a definition"), nodes
 
     def expression_sql(self, text: str, table: Table | None, pretty: bool = False) -> str:
         binder, nodes = bind_stored(self._parsed, text, table)

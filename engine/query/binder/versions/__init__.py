@@ -1,0 +1,1 @@
+"""Checks the uses of ``xmin`` in bound statements."""
