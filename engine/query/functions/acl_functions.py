@@ -4,6 +4,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
 from exdbsql.engine.query.functions.signatures import Function, calling
+from exdbsql.engine.query.ir.expressions import slots
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.model.access import Access
@@ -44,7 +45,7 @@ def _explode(transaction: Any, acl: Array) -> list[tuple[int, int, str, bool]]:
     ]
 
 
-def _make(transaction: Any, grantee: int, grantor: int, privilege: str, is_grantable: bool) -> str:
+def makeaclitem(transaction: Any, grantee: int, grantor: int, privilege: str, is_grantable: bool) -> str:
     names = {role.id: name for name, role in _access(transaction).roles.items()}
     word = "TEMPORARY" if privilege.upper() == "TEMP" else privilege.upper()
     if word not in LETTERS:
@@ -66,10 +67,7 @@ MODULE: Final = Module(
             rows=(("grantor", OID), ("grantee", OID), ("privilege_type", TEXT), ("is_grantable", BOOLEAN)),
             volatility="stable",
         ),
-        Function(
-            "makeaclitem", (OID, OID, TEXT, BOOLEAN), ACLITEM, "makeaclitem(txn, {0}, {1}, {2}, {3})",
-            names=(("makeaclitem", _make),), volatility="stable",
-        ),
+        calling("makeaclitem", (OID, OID, TEXT, BOOLEAN), ACLITEM, makeaclitem, f"txn, {slots(4)}", volatility="stable"),
         calling("aclcontains", (array_of(ACLITEM), ACLITEM), BOOLEAN, acl_contains),
     ],
     casts=[

@@ -1,16 +1,18 @@
 """Signatures of the functions and operators of arrays."""
 
-from typing import Any, Final
+from typing import Final
 
-from exdbsql.engine.query.functions.signatures import Function, Kind, Poly, Result, calling
+from exdbsql.engine.query.functions.signatures import FunctionList, Poly
 from exdbsql.engine.query.library import array_values as a
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, array_of
 
 _ARRAY, _ELEMENT = Poly.ARRAY, Poly.ELEMENT
 _INTEGERS: Final = array_of(INTEGER)
 _TEXTS: Final = array_of(TEXT)
-FUNCTIONS: Final[list[Function]] = []
-OPERATORS: Final[list[Function]] = []
+FUNCTIONS: Final = FunctionList()
+OPERATORS: Final = FunctionList()
+_add = FUNCTIONS.add
+_operator = OPERATORS.add
 FOR_VECTORS: Final = ("array_lower", "array_upper", "array_position", "generate_subscripts")
 """The functions that return subscripts, which `from_zero` adjusts for the vectors of the catalogs."""
 
@@ -20,22 +22,13 @@ def from_zero(result: int | list[tuple[int]] | None) -> int | list[tuple[int]] |
     return [(n - 1,) for (n,) in result] if isinstance(result, list) else result and result - 1
 
 
-def _add(name: str, args: tuple[Kind, ...], result: Result, function: Any, **more: Any) -> None:
-    FUNCTIONS.append(calling(name, args, result, function, **more))
+_operator("||", (_ARRAY, _ARRAY), _ARRAY, a.array_cat, strict=False, nullable=True)
+_operator("||", (_ARRAY, _ELEMENT), _ARRAY, a.array_append, strict=False)
+_operator("||", (_ELEMENT, _ARRAY), _ARRAY, a.array_prepend, strict=False)
+_operator("@>", (_ARRAY, _ARRAY), BOOLEAN, a.array_contains)
+_operator("<@", (_ARRAY, _ARRAY), BOOLEAN, a.array_contains, passing="{1}, {0}")
+_operator("&&", (_ARRAY, _ARRAY), BOOLEAN, a.array_overlaps)
 
-
-OPERATORS.extend(
-    [
-        calling("||", (_ARRAY, _ARRAY), _ARRAY, a.array_cat, strict=False, nullable=True),
-        calling("||", (_ARRAY, _ELEMENT), _ARRAY, a.array_append, strict=False),
-        calling("||", (_ELEMENT, _ARRAY), _ARRAY, a.array_prepend, strict=False),
-        calling("@>", (_ARRAY, _ARRAY), BOOLEAN, a.array_contains),
-        Function(
-            "<@", (_ARRAY, _ARRAY), BOOLEAN, "array_contains({1}, {0})", names=(("array_contains", a.array_contains),)
-        ),
-        calling("&&", (_ARRAY, _ARRAY), BOOLEAN, a.array_overlaps),
-    ]
-)
 _add("array_append", (_ARRAY, _ELEMENT), _ARRAY, a.array_append, strict=False)
 _add("array_prepend", (_ELEMENT, _ARRAY), _ARRAY, a.array_prepend, strict=False)
 _add("array_cat", (_ARRAY, _ARRAY), _ARRAY, a.array_cat, strict=False, nullable=True)
@@ -57,14 +50,8 @@ _add("array_to_string", (_ARRAY, TEXT), TEXT, a.array_to_string)
 _add("array_to_string", (_ARRAY, TEXT, TEXT), TEXT, a.array_to_string, strict=False, nullable=True)
 _add("string_to_array", (TEXT, TEXT), _TEXTS, a.string_to_array, strict=False, nullable=True)
 _add("string_to_array", (TEXT, TEXT, TEXT), _TEXTS, a.string_to_array, strict=False, nullable=True)
-_add("string_to_table", (TEXT, TEXT), TEXT, a.string_to_table, strict=False, rows=(("string_to_table", TEXT),))
-_add("string_to_table", (TEXT, TEXT, TEXT), TEXT, a.string_to_table, strict=False, rows=(("string_to_table", TEXT),))
-_add("unnest", (_ARRAY,), _ELEMENT, a.unnest, rows=(("unnest", _ELEMENT),))
-_add("generate_subscripts", (_ARRAY, INTEGER), INTEGER, a.generate_subscripts, rows=(("generate_subscripts", INTEGER),))
-_add(
-    "generate_subscripts",
-    (_ARRAY, INTEGER, BOOLEAN),
-    INTEGER,
-    a.generate_subscripts,
-    rows=(("generate_subscripts", INTEGER),),
-)
+FUNCTIONS.add_set("string_to_table", (TEXT, TEXT), TEXT, a.string_to_table, strict=False)
+FUNCTIONS.add_set("string_to_table", (TEXT, TEXT, TEXT), TEXT, a.string_to_table, strict=False)
+FUNCTIONS.add_set("unnest", (_ARRAY,), _ELEMENT, a.unnest)
+FUNCTIONS.add_set("generate_subscripts", (_ARRAY, INTEGER), INTEGER, a.generate_subscripts)
+FUNCTIONS.add_set("generate_subscripts", (_ARRAY, INTEGER, BOOLEAN), INTEGER, a.generate_subscripts)

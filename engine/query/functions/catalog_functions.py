@@ -1,20 +1,23 @@
-"""System information functions whose results do not depend on the dictionary."""
+"""System information functions that need no dictionary when they are bound."""
 
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import replace
 from decimal import Decimal
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.preset_settings import SETTINGS
-from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.engine.query.functions.signatures import Function, calling
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.txn.session_sequences import SessionSettings
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.extensions.manifests import extensions
 from exdbsql.schema.lexer.identifiers import COLUMN_NAME_WORDS, FUNCTION_NAME_WORDS, RESERVED_WORDS
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.types.catalog_types import INT2VECTOR, NUMBERED_ELEMENT, OIDVECTOR
 from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, CHAR, INTEGER, NAME, NUMERIC, OID, TEXT, SqlType, array_of
@@ -37,7 +40,7 @@ def _session_settings(transaction: Any) -> SessionSettings | None:
     return None if transaction is None else transaction.given_values.settings
 
 
-def _setting(transaction: Any, name: str, missing_ok: bool = False) -> str | None:
+def setting(transaction: Any, name: str, missing_ok: bool = False) -> str | None:
     settings, key = _session_settings(transaction), name.lower()
     if settings is not None and key != "server_version":  # tools expect PostgreSQL's version here
         try:
@@ -50,8 +53,8 @@ def _setting(transaction: Any, name: str, missing_ok: bool = False) -> str | Non
     return SETTINGS.get(key)
 
 
-def _is_in_recovery(transaction: Any) -> bool:
-    return _setting(transaction, "in_hot_standby", missing_ok=True) == "on"
+def in_recovery(transaction: Any) -> bool:
+    return setting(transaction, "in_hot_standby", missing_ok=True) == "on"
 
 
 def without_session(template: str) -> str:
@@ -66,7 +69,7 @@ def preset_option(call: Expr) -> Expr | None:
     return replace(call, template=without_session(call.template), args=rewrite(call.args, preset_option))
 
 
-def _set_config(transaction: Any, name: str | None, value: str | None, local: bool | None) -> str:
+def set_config(transaction: Any, name: str | None, value: str | None, local: bool | None) -> str:
     settings = _session_settings(transaction)
     if name is None:
         raise DataError("SET requires parameter name", sqlstate="22004")
@@ -77,14 +80,6 @@ def _set_config(transaction: Any, name: str | None, value: str | None, local: bo
         transaction.given_values.outdate_constants()
         date_style.current.set(settings.date_style())
     return settings.get(name.lower())
-
-
-def _search_path(implicit: bool) -> Array:
-    return Array.of_elements(("pg_catalog", "public") if implicit else ("public",))
-
-
-def _function(name: str, args: tuple[SqlType, ...], result: SqlType, template: str, **more: Any) -> Function:
-    return Function(name, args, result, template, **more)
 
 
 def _set_function(name: str, args: tuple[SqlType, ...], function: object, /, **columns: SqlType) -> Function:
@@ -111,7 +106,7 @@ def _encoding_number(name: str) -> int:
     return next((number for number, known in _ENCODINGS.items() if known.replace("_", "") == key), -1)
 
 
-def _pretty_size(size: Decimal) -> str:
+def pretty_size(size: Decimal) -> str:
     if not size.is_finite() or abs(size) < 10240:
         return f"{size} bytes"
     rounded = [(((abs(int(size)) >> 10 * n - 1) + 1) // 2, unit) for n, unit in enumerate("kMGTP", 1)]
@@ -119,7 +114,7 @@ def _pretty_size(size: Decimal) -> str:
     return f"{-count if size < 0 else count} {unit}B"
 
 
-def _size_in_bytes(text: str) -> int:
+def size_bytes(text: str) -> int:
     found = re.fullmatch(
         r"\s*([-+]?(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d{1,4})?)\s*(bytes|[kmgtp]b)?\s*", text.lower(), re.ASCII
     )
@@ -130,63 +125,44 @@ def _size_in_bytes(text: str) -> int:
     return size
 
 
-def _functions() -> list[Function]:
-    made = []
-    for more in ((), (BOOLEAN,)):
-        made.append(
-            _function(
-                "current_setting",
-                (TEXT, *more),
-                TEXT,
-                f"setting(txn, {{0}}{', {1}' if more else ''})",
-                nullable=bool(more),
-                names=(("setting", _setting),),
-            )
-        )
-    made += [
-        _function(
-            "set_config",
-            (TEXT, TEXT, BOOLEAN),
-            TEXT,
-            "set_config(txn, {0}, {1}, {2})",
-            strict=False,
-            names=(("set_config", _set_config),),
-            volatility="volatile",
-        ),
-        Function.by("pg_encoding_to_char", (INTEGER,), TEXT, lambda number: _ENCODINGS.get(number, "")),
-        Function.by("pg_char_to_encoding", (TEXT,), INTEGER, _encoding_number),
-        _function("getdatabaseencoding", (), TEXT, "'UTF8'"),
-        _function("pg_is_in_recovery", (), BOOLEAN, "in_recovery(txn)", names=(("in_recovery", _is_in_recovery),)),
-        _function("pg_is_other_temp_schema", (BIGINT,), BOOLEAN, "({0} is None)"),
-        _function("pg_tablespace_location", (BIGINT,), TEXT, "str()"),
-        _function("pg_size_pretty", (NUMERIC,), TEXT, "pretty_size({0})", names=(("pretty_size", _pretty_size),)),
-        _function(
-            "pg_size_bytes",
-            (TEXT,),
-            BIGINT,
-            "size_bytes({0})",
-            names=(("size_bytes", _size_in_bytes),),
-        ),
-        _set_function("pg_options_to_table", (array_of(TEXT),), _options, option_name=TEXT, option_value=TEXT),
-        _set_function("_pg_expandarray", (array_of(BIGINT),), _numbered, _pg_expandarray=NUMBERED_ELEMENT),
-        replace(
-            _set_function(
-                "pg_available_extensions", (), EXTENSIONS.copy, name=NAME, default_version=TEXT, comment=TEXT
-            ),
-        ),
-        _set_function("pg_get_keywords", (), _keywords, word=TEXT, catcode=CHAR),
-        _function(
-            "current_schemas",
-            (BOOLEAN,),
-            array_of(NAME),
-            "search_path({0})",
-            names=(("search_path", _search_path),),
-        ),
-    ]
-    return made
+def first_schema(transaction: Any) -> str | None:
+    return next(iter(_searched(transaction)), None)
 
 
-FUNCTIONS: Final = _functions()
+def schemas(transaction: Any, with_implicit: bool) -> Array:
+    searched = (PUBLIC_SCHEMA,) if transaction is None else _searched(transaction)
+    implicit = ("pg_catalog",) if with_implicit and "pg_catalog" not in searched else ()
+    return Array.of_elements((*implicit, *searched))
+
+
+def _searched(transaction: Any) -> Sequence[str]:
+    return Names(transaction.below, transaction.given_values.path).searched
+
+
+FUNCTIONS: Final = [
+    calling("current_setting", (TEXT,), TEXT, setting, "txn, {0}"),
+    calling("current_setting", (TEXT, BOOLEAN), TEXT, setting, "txn, {0}, {1}", nullable=True),
+    calling(
+        "set_config", (TEXT, TEXT, BOOLEAN), TEXT, set_config, "txn, {0}, {1}, {2}", strict=False, volatility="volatile"
+    ),
+    Function(
+        "current_database", (), NAME, "(txn.given_values.path.database or txn.database_name)", volatility="stable"
+    ),
+    calling("current_schema", (), NAME, first_schema, "txn", nullable=True, volatility="stable"),
+    calling("current_schemas", (BOOLEAN,), array_of(NAME), schemas, "txn, {0}"),
+    Function.by("pg_encoding_to_char", (INTEGER,), TEXT, lambda number: _ENCODINGS.get(number, "")),
+    Function.by("pg_char_to_encoding", (TEXT,), INTEGER, _encoding_number),
+    Function("getdatabaseencoding", (), TEXT, "'UTF8'"),
+    calling("pg_is_in_recovery", (), BOOLEAN, in_recovery, "txn"),
+    Function("pg_is_other_temp_schema", (BIGINT,), BOOLEAN, "({0} is None)"),
+    Function("pg_tablespace_location", (BIGINT,), TEXT, "str()"),
+    calling("pg_size_pretty", (NUMERIC,), TEXT, pretty_size),
+    calling("pg_size_bytes", (TEXT,), BIGINT, size_bytes),
+    _set_function("pg_options_to_table", (array_of(TEXT),), _options, option_name=TEXT, option_value=TEXT),
+    _set_function("_pg_expandarray", (array_of(BIGINT),), _numbered, _pg_expandarray=NUMBERED_ELEMENT),
+    _set_function("pg_available_extensions", (), EXTENSIONS.copy, name=NAME, default_version=TEXT, comment=TEXT),
+    _set_function("pg_get_keywords", (), _keywords, word=TEXT, catcode=CHAR),
+]
 TYPE_ALIASES: Final = {
     "OID": OID,
     "OID[]": array_of(OID),

@@ -240,8 +240,8 @@ def _conversion(source: SqlType, target: SqlType) -> tuple[str, bool, tuple[tupl
     if target.name in _SPECIAL_STRINGS:
         raise TypeError(f"{source} to {target}")
     if target.is_text:
-        template, names = _to_text(source)
-        return template, False, names
+        name = f"format_{_identifier(source.unconstrained)}"
+        return f"{name}({{0}})", False, ((name, source.unconstrained.format),)
     if source.is_text:
         name = f"parse_{_identifier(target)}"
         return f"{name}({{0}})", False, ((name, target.unconstrained.parse),)
@@ -348,8 +348,3 @@ def retyped(expr: Expr, target: SqlType) -> Expr:
 
 def _identifier(t: SqlType) -> str:
     return "".join(c if c.isalnum() else "_" for c in str(t).replace("[]", " array")).strip("_")
-
-
-def _to_text(source: SqlType) -> tuple[str, tuple[tuple[str, Any], ...]]:
-    name = f"format_{_identifier(source.unconstrained)}"
-    return f"{name}({{0}})", ((name, source.unconstrained.format),)

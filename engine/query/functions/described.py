@@ -32,13 +32,6 @@ from exdbsql.schema.types.sql_types import (
 
 COMPARISONS: Final = ("=", "<>", "<", "<=", ">", ">=")
 _ANY: Final = '"any"'
-_SIMPLE_AGGREGATES: Final = {
-    **{name: name for name in ("min", "max", "sum", "avg", "bool_and", "bool_or")},
-    **{name: name for name in ("stddev_samp", "stddev_pop", "var_samp", "var_pop")},
-    "every": "bool_and",
-    "stddev": "stddev_samp",
-    "variance": "var_samp",
-}
 _ZONE_FREE: Final = ("-", "isfinite", "timezone", "to_timestamp")
 """Functions over timestamptz whose result does not depend on the session's time zone, in at least one overload."""
 _SPECIAL_FORMS: Final = (
@@ -137,12 +130,9 @@ def _aggregate(name: str, args: tuple[str, ...], result: str, direct_args: int =
 
 def _aggregates() -> Iterator[Signature]:
     for t in _value_types():
-        for name, rule in _SIMPLE_AGGREGATES.items():
-            if (
-                t != NAME
-                and (t != OID or name in ("min", "max"))
-                and (simple := aggregates.find_aggregate(rule, t)) is not None
-            ):
+        for name, rule in aggregates.AGGREGATE_NAMES.items():
+            is_listed = name not in ("count", "string_agg") and t != NAME and (t != OID or name in ("min", "max"))
+            if is_listed and (simple := aggregates.find_aggregate(rule, t)) is not None:
                 yield _aggregate(name, (t.name,), simple.result.name)
         for name in aggregates.BITS:
             if t != OID and (general := aggregates.find_general_aggregate(name, (t,))) is not None:

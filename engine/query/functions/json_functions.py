@@ -1,9 +1,9 @@
 """Signatures of the functions and operators of json and jsonb."""
 
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 
-from exdbsql.engine.query.functions.signatures import Function, Kind, Poly, Result, calling
+from exdbsql.engine.query.functions.signatures import FunctionList, Poly
 from exdbsql.engine.query.library import json_texts as t
 from exdbsql.engine.query.library import json_values as j
 from exdbsql.engine.query.library import jsonb_changing as c
@@ -13,16 +13,10 @@ from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, JSON, JSONB, RECORD
 from exdbsql.schema.values.jsonb import kind
 
 _TEXTS: Final = array_of(TEXT)
-FUNCTIONS: Final[list[Function]] = []
-OPERATORS: Final[list[Function]] = []
-
-
-def _add(name: str, args: tuple[Kind, ...], result: Result, function: Any, **more: Any) -> None:
-    FUNCTIONS.append(calling(name, args, result, function, **more))
-
-
-def _operator(name: str, args: tuple[Kind, ...], result: Result, function: Any, **more: Any) -> None:
-    OPERATORS.append(calling(name, args, result, function, **more))
+FUNCTIONS: Final = FunctionList()
+OPERATORS: Final = FunctionList()
+_add = FUNCTIONS.add
+_operator = OPERATORS.add
 
 
 for _key in (TEXT, INTEGER):
@@ -63,17 +57,15 @@ for _prefix, _t, _get, _get_text in (
     _add(f"{_prefix}_object", (_TEXTS,), _t, _object)
     _add(f"{_prefix}_object", (_TEXTS, _TEXTS), _t, _object)
     for _name, _result, _function in (("extract_path", _t, _get), ("extract_path_text", TEXT, _get_text)):
-        FUNCTIONS.append(
-            Function(
-                f"{_prefix}_{_name}",
-                (_t, TEXT),
-                _result,
-                _function.__name__ + "({0}, ({rest}))",
-                variadic=True,
-                least=2,
-                nullable=True,
-                names=((_function.__name__, _function),),
-            )
+        _add(
+            f"{_prefix}_{_name}",
+            (_t, TEXT),
+            _result,
+            _function,
+            passing="{0}, ({rest})",
+            variadic=True,
+            least=2,
+            nullable=True,
         )
 _add("json_typeof", (JSON,), TEXT, t.json_typeof)
 _add("jsonb_typeof", (JSONB,), TEXT, kind)
@@ -97,8 +89,7 @@ for _n in range(3):
     _add("jsonb_path_match", (JSONB, TEXT, *_more), BOOLEAN, p.jsonb_path_match, nullable=True)
     _add("jsonb_path_query_array", (JSONB, TEXT, *_more), JSONB, p.jsonb_path_query_array)
     _add("jsonb_path_query_first", (JSONB, TEXT, *_more), JSONB, p.jsonb_path_query_first, nullable=True)
-    _column = (("jsonb_path_query", JSONB),)
-    _add("jsonb_path_query", (JSONB, TEXT, *_more), JSONB, p.jsonb_path_query, rows=_column)
+    FUNCTIONS.add_set("jsonb_path_query", (JSONB, TEXT, *_more), JSONB, p.jsonb_path_query)
 _operator("@?", (JSONB, TEXT), BOOLEAN, p.path_exists_operator, nullable=True)
 _operator("@@", (JSONB, TEXT), BOOLEAN, p.path_match_operator, nullable=True)
 _IN_SESSION_ZONE: Final = [
@@ -130,7 +121,7 @@ for _one in OPERATORS:
     if _suffix := _member if _one.name in ("->", "->>") else _OPERATOR_NAMES.get(_one.name):
         FUNCTIONS.append(replace(_one, name=f"{'json' if _one.args[0] == JSON else 'jsonb'}_{_suffix}"))
 
-for _prefix, _t in (("json", JSON), ("jsonb", JSONB)):
+for _prefix, _t, _module in (("json", JSON, t), ("jsonb", JSONB, r)):
     for _name, _columns in (
         ("array_elements", (("value", _t),)),
         ("array_elements_text", (("value", TEXT),)),
@@ -138,10 +129,4 @@ for _prefix, _t in (("json", JSON), ("jsonb", JSONB)):
         ("each_text", (("key", TEXT), ("value", TEXT))),
         ("object_keys", ((f"{_prefix}_object_keys", TEXT),)),
     ):
-        _add(
-            f"{_prefix}_{_name}",
-            (_t,),
-            _columns[0][1],
-            getattr(r if _t == JSONB else t, f"{_prefix}_{_name}"),
-            rows=_columns,
-        )
+        _add(f"{_prefix}_{_name}", (_t,), _columns[0][1], getattr(_module, f"{_prefix}_{_name}"), rows=_columns)

@@ -1,21 +1,18 @@
 """Signatures of the mathematical functions that `library` implements."""
 
 import math
-from typing import Any, Final
+from typing import Final
 
-from exdbsql.engine.query.functions.signatures import Function, Kind, Poly, Result, calling
+from exdbsql.engine.query.functions.signatures import Function, FunctionList, Poly
 from exdbsql.engine.query.library import degrees as d
 from exdbsql.engine.query.library import number_values as n
 from exdbsql.engine.query.library import numeric_functions as exact
 from exdbsql.schema.types.sql_types import BIGINT, DOUBLE, INTEGER, NUMERIC, SMALLINT, TEXT
 
-FUNCTIONS: Final[list[Function]] = []
-OPERATORS: Final[list[Function]] = []
+FUNCTIONS: Final = FunctionList()
+OPERATORS: Final = FunctionList()
+_add = FUNCTIONS.add
 _INTEGERS: Final = (SMALLINT, INTEGER, BIGINT)
-
-
-def _add(name: str, args: tuple[Kind, ...], result: Result, function: Any, **more: Any) -> None:
-    FUNCTIONS.append(calling(name, args, result, function, **more))
 
 
 for _name in (
@@ -71,16 +68,6 @@ _add("min_scale", (NUMERIC,), INTEGER, n.numeric_min_scale, nullable=True)
 _add("width_bucket", (NUMERIC, NUMERIC, NUMERIC, INTEGER), INTEGER, n.width_bucket)
 _add("width_bucket", (DOUBLE, DOUBLE, DOUBLE, INTEGER), INTEGER, n.width_bucket)
 _add("width_bucket", (Poly.ELEMENT, Poly.ARRAY), INTEGER, n.width_bucket_of)
-for _t in (SMALLINT, INTEGER, BIGINT):
-    _bits = {"smallint": 16, "integer": 32, "bigint": 64}[_t.name]
+for _t, _bits in ((SMALLINT, 16), (INTEGER, 32), (BIGINT, 64)):
     for _op, _function in (("<<", n.shift_left), (">>", n.shift_right)):
-        OPERATORS.append(
-            Function(
-                _op,
-                (_t, INTEGER),
-                _t,
-                f"{_function.__name__}({{0}}, {{1}}, {_bits})",
-                checked=True,
-                names=((_function.__name__, _function),),
-            )
-        )
+        OPERATORS.add(_op, (_t, INTEGER), _t, _function, passing=f"{{0}}, {{1}}, {_bits}", checked=True)

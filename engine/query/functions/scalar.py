@@ -15,7 +15,6 @@ from exdbsql.schema.types.sql_types import (
     DATE,
     DOUBLE,
     INTEGER,
-    NAME,
     NUMERIC,
     REAL,
     SMALLINT,
@@ -88,8 +87,6 @@ def _texts() -> Iterator[Function]:
 
 def _session() -> Iterator[Function]:
     yield Function("version", (), TEXT, repr(VERSION_TEXT), volatility="stable")
-    yield Function("current_database", (), NAME, "txn.database_name", volatility="stable")
-    yield Function("current_schema", (), NAME, "'public'", volatility="stable")
     yield Function("nextval", (TEXT,), BIGINT, "txn.sequences.next({0})", volatility="volatile")
     yield Function("currval", (TEXT,), BIGINT, "txn.sequences.current({0})")
     yield Function("lastval", (), BIGINT, "txn.sequences.last()")

@@ -11,11 +11,13 @@ overloads, an unknown argument is text if possible, and else it has the type of 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from enum import Enum
 from typing import Any, Final, TypeAlias
 
 from exdbsql.engine.query.functions.conversions import can_convert_implicitly, common_type
 from exdbsql.engine.query.functions.registry import folder_of
+from exdbsql.engine.query.ir.expressions import slots
 from exdbsql.schema.extensions.declared_settings import DeclaredSetting
 from exdbsql.schema.model.routines import Volatility
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -28,7 +30,6 @@ class Poly(Enum):
 
     ELEMENT = "anyelement"
     ARRAY = "anyarray"
-    ENUM = "anyenum"
     ANY = "any"
 
 
@@ -84,18 +85,34 @@ class Function:
         **more: Any,
     ) -> Function:
         """An overload that calls `function`. With a `setting`, it is stable and passes the value as a last argument."""
-        slots = [f"{{{i}}}" for i in range(len(args))]
+        passed = [f"{{{i}}}" for i in range(len(args))]
         names: tuple[tuple[str, Any], ...] = (("called", function),)
         if setting is not None:
-            slots.append("setting(txn)")
+            passed.append("setting(txn)")
             names, more = (*names, ("setting", setting.value)), {"volatility": "stable", **more}
-        return cls(name, args, result, f"called({', '.join(slots)})", names=names, **more)
+        return cls(name, args, result, f"called({', '.join(passed)})", names=names, **more)
 
 
-def calling(name: str, args: tuple[Kind, ...], result: Result, function: Any, **more: Any) -> Function:
-    """An overload whose generated code calls `function` by its own name."""
-    slots = "{all}" if more.get("variadic") else ", ".join(f"{{{i}}}" for i in range(len(args)))
-    return Function(name, args, result, f"{function.__name__}({slots})", names=((function.__name__, function),), **more)
+def calling(name: str, args: tuple[Kind, ...], result: Kind, function: Any, passing: str = "", **more: Any) -> Function:
+    """An overload whose generated code calls `function` by its own name.
+
+    `passing` is the template of that call's arguments. By default, they are those of the overload.
+    """
+    passing = passing or ("{all}" if more.get("variadic") else slots(len(args)))
+    called = function.__name__
+    return Function(name, args, result, f"{called}({passing})", names=((called, function),), **more)
+
+
+class FunctionList(list[Function]):
+    """The functions or the operators of a module, in the order of preference."""
+
+    def add(self, name: str, args: tuple[Kind, ...], result: Kind, function: Any, **more: Any) -> None:
+        """Append the overload that `calling` makes."""
+        self.append(calling(name, args, result, function, **more))
+
+    def add_set(self, name: str, args: tuple[Kind, ...], result: Kind, function: Any, **more: Any) -> None:
+        """Like `add`, for a function that returns a set of single values."""
+        self.add(name, args, result, function, rows=((name, result),), **more)
 
 
 @lazy_dataclass(frozen=True)
@@ -178,21 +195,14 @@ def _fitted(function: Function, types: Sequence[SqlType | None]) -> Resolved | N
         return None
     element = None
     if any(isinstance(k, Poly) and k is not Poly.ANY for k in kinds):
-        try:
+        with suppress(TypeError):
             element = _element(kinds, types)
-        except TypeError:
-            return None
         if element is None:
             return None
-    targets: list[SqlType | None] = []
-    for kind, t in zip(kinds, types, strict=True):
-        target = bound(kind, element)
-        if target is None:  # ANY
-            targets.append(None)
-            continue
-        if t is not None and not can_convert_implicitly(t, target):
+    targets = [bound(kind, element) for kind in kinds]
+    for t, target in zip(types, targets, strict=True):
+        if t is not None and target is not None and not can_convert_implicitly(t, target):
             return None
-        targets.append(target)
     shown = [target or t or TEXT for target, t in zip(targets, types, strict=True)]
     result = function.result
     made = bound(result, element) if isinstance(result, (SqlType, Poly)) else result(shown)
@@ -220,10 +230,6 @@ def _element(kinds: Sequence[Kind], types: Sequence[SqlType | None]) -> SqlType 
             if t.element is None:
                 raise TypeError
             found.append(t.element.unconstrained)
-        elif kind is Poly.ENUM:
-            if not t.is_enum:
-                raise TypeError
-            found.append(t)
         else:
             found.append(t.unconstrained)
     if found and all(t.is_text for t in found) and found[0].name not in (CHAR.name, "aclitem"):

@@ -1,8 +1,8 @@
 """Signatures of the string and binary string functions that `library` implements."""
 
-from typing import Any, Final
+from typing import Final
 
-from exdbsql.engine.query.functions.signatures import Function, Kind, Poly, Result, calling
+from exdbsql.engine.query.functions.signatures import Function, FunctionList, Poly
 from exdbsql.engine.query.library import byte_values as b
 from exdbsql.engine.query.library import datetime_reading
 from exdbsql.engine.query.library import formatting as f
@@ -29,11 +29,8 @@ from exdbsql.schema.types.sql_types import (
 )
 
 _TEXTS: Final = array_of(TEXT)
-FUNCTIONS: Final[list[Function]] = []
-
-
-def _add(name: str, args: tuple[Kind, ...], result: Result, function: Any, **more: Any) -> None:
-    FUNCTIONS.append(calling(name, args, result, function, **more))
+FUNCTIONS: Final = FunctionList()
+_add = FUNCTIONS.add
 
 
 _add("format", (TEXT, Poly.ANY), TEXT, t.format_text, variadic=True, least=1, strict=False, nullable=True)
@@ -48,15 +45,9 @@ _add("similar_to_escape", (TEXT, TEXT), TEXT, s.similar_to_escape)
 for _flags in ((), (TEXT,)):
     _add("regexp_replace", (TEXT, TEXT, TEXT, *_flags), TEXT, r.regexp_replace)
     _add("regexp_match", (TEXT, TEXT, *_flags), _TEXTS, r.regexp_match, nullable=True)
-    _add("regexp_matches", (TEXT, TEXT, *_flags), _TEXTS, r.regexp_matches, rows=(("regexp_matches", _TEXTS),))
+    FUNCTIONS.add_set("regexp_matches", (TEXT, TEXT, *_flags), _TEXTS, r.regexp_matches)
     _add("regexp_split_to_array", (TEXT, TEXT, *_flags), _TEXTS, r.regexp_split_to_array)
-    _add(
-        "regexp_split_to_table",
-        (TEXT, TEXT, *_flags),
-        TEXT,
-        r.regexp_split_to_table,
-        rows=(("regexp_split_to_table", TEXT),),
-    )
+    FUNCTIONS.add_set("regexp_split_to_table", (TEXT, TEXT, *_flags), TEXT, r.regexp_split_to_table)
     _add("regexp_like", (TEXT, TEXT, *_flags), BOOLEAN, r.regexp_like_flags)
 for _more in ((), (INTEGER,), (INTEGER, TEXT)):
     _add("regexp_count", (TEXT, TEXT, *_more), INTEGER, r.regexp_count)

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.functions.user_aggregates import Accumulator, UserAggregate, UserAggregateRunner
+from exdbsql.engine.query.ir.expressions import slots
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, Error, InterfaceError
 from exdbsql.schema.lexer.identifiers import fold
@@ -45,16 +46,8 @@ class UserFunctions:
         args = tuple(map(parse_type, arguments))
         kind = parse_type(result)
         called = "_".join(["own", name, *("".join(c if c.isalnum() else "_" for c in str(a)) for a in args)])
-        slots = ", ".join(f"{{{i}}}" for i in range(len(args)))
-        made = Function(
-            name,
-            args,
-            kind,
-            f"{called}({slots})",
-            strict=strict,
-            nullable=True,
-            names=((called, _guarded(name, function, kind)),),
-        )
+        names = ((called, _guarded(name, function, kind)),)
+        made = Function(name, args, kind, f"{called}({slots(len(args))})", strict=strict, nullable=True, names=names)
         others = [f for f in self.functions.get(name, ()) if f.args != args]
         self.functions = {**self.functions, name: (made, *others)}
 

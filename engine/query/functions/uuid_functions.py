@@ -4,24 +4,16 @@ from dataclasses import replace
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.repeatable import repeatable
-from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.engine.query.functions.signatures import Function, calling
 from exdbsql.schema.types.sql_types import INTERVAL, SMALLINT, TIMESTAMPTZ, UUID
 from exdbsql.schema.values import uuids
 
 
-def _random_uuid(transaction: Any) -> Any:
+def random_uuid(transaction: Any) -> Any:
     return uuids.random_uuid() if transaction is None else transaction.given_values.random_uuid()
 
 
-RANDOM_UUID: Final = Function(
-    "gen_random_uuid",
-    (),
-    UUID,
-    "random_uuid(txn)",
-    names=(("random_uuid", _random_uuid),),
-    volatility="volatile",
-    is_quick=True,
-)
+RANDOM_UUID: Final = calling("gen_random_uuid", (), UUID, random_uuid, "txn", volatility="volatile", is_quick=True)
 """Streamed queries recognize its template, so a copy under another name is as fast."""
 
 FUNCTIONS: Final = (

@@ -301,6 +301,11 @@ class Clock(Expr):
     variable: Literal["transaction_start", "statement_start"] = "transaction_start"
 
 
+def slots(count: int) -> str:
+    """The part of a template that lists this many arguments."""
+    return ", ".join([f"{{{at}}}" for at in range(count)])
+
+
 def null(type_: SqlType | None = None) -> Const:
     """NULL, of a type or of none yet."""
     return Const(type_, True, None)

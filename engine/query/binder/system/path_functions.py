@@ -1,4 +1,4 @@
-"""Binds the functions that depend on the session's database and search path."""
+"""Binds the functions that look up names in the session's search path."""
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -12,13 +12,11 @@ from exdbsql.engine.query.ir.setting_dependence import IN_SESSION
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.errors import Error
 from exdbsql.schema.lexer.identifiers import quote_name, split_identifiers
-from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 from exdbsql.schema.values import object_names
-from exdbsql.schema.values.array import Array
 
 _TAKE_RELATIONS: Final = frozenset({"nextval", "currval", "setval", "table_digest"})
 
@@ -28,40 +26,35 @@ def under_search_path(context: StatementContext, call: Call, given: Sequence[Sql
 
     `given` has the types of the arguments as they were written.
     """
-    names = context.names
-    if call.name == "current_database":
-        return replace(call, template="(txn.given_values.path.database or txn.database_name)")
-    if call.name == "current_schema":
-        return replace(call, nullable=True, template="first_schema(txn)", names=(("first_schema", _current_schema),))
-    if call.name == "current_schemas":
-        return replace(call, template="schemas(txn, {0})", names=(("schemas", _current_schemas),))
+    if call.name not in _TAKE_RELATIONS:
+        return call
+    names, resolve = context.names, _table if call.name == "table_digest" else _sequence
     if names.path.is_stored:
-        if call.name not in _TAKE_RELATIONS or (isinstance(call.args[0], Const) and call.name != "table_digest"):
+        if isinstance(call.args[0], Const) and call.name != "table_digest":
             return call
-        late = ("late", partial(_in_session, _table if call.name == "table_digest" else _sequence))
+        late = ("late", partial(_in_session, resolve))
         name = Call(TEXT, call.args[0].nullable, "regclass", "late(txn, {0})", call.args[:1], names=(late,))
         return replace(call, args=(name, *call.args[1:]))
-    if call.name in _TAKE_RELATIONS and call.args[0].type is not None and call.args[0].type.is_text:
-        resolve = _table if call.name == "table_digest" else _sequence
-        text, path = context.constant_text(call.args[0]) if call.name == "nextval" else None, names.path
+    if call.args[0].type is None or not call.args[0].type.is_text:
+        return call
+    text, path = context.constant_text(call.args[0]) if call.name == "nextval" else None, names.path
 
-        def resolver(dictionary: Dictionary) -> Callable[[str], str]:
-            known = Names(dictionary, path)
-            return text_cache(64)(lambda text: resolve(known, text))
+    def resolver(dictionary: Dictionary) -> Callable[[str], str]:
+        known = Names(dictionary, path)
+        return text_cache(64)(lambda text: resolve(known, text))
 
-        name = Call(TEXT, call.args[0].nullable, "regclass", "stored({0})", call.args[:1])
-        if text is None:
-            function = context.per_dictionary(resolve.__name__, resolver)
-            name = replace(name, volatility="stable")
-        else:
-            function = context.made.setdefault("named sequence", resolver(names.dictionary))
-            with suppress(Error):  # The call reports it.
-                resolve(names, text)  # The plan depends on the names that this looks up.
-        name = replace(name, names=(("stored", function),))
-        if given[0] is not None:  # PostgreSQL resolves an untyped literal when it parses.
-            name = following_session(context, name, partial(partial, resolve))
-        return replace(call, args=(name, *call.args[1:]))
-    return call
+    name = Call(TEXT, call.args[0].nullable, "regclass", "stored({0})", call.args[:1])
+    if text is None:
+        function = context.per_dictionary(resolve.__name__, resolver)
+        name = replace(name, volatility="stable")
+    else:
+        function = context.made.setdefault("named sequence", resolver(names.dictionary))
+        with suppress(Error):  # The call reports it.
+            resolve(names, text)  # The plan depends on the names that this looks up.
+    name = replace(name, names=(("stored", function),))
+    if given[0] is not None:  # PostgreSQL resolves an untyped literal when it parses.
+        name = following_session(context, name, partial(partial, resolve))
+    return replace(call, args=(name, *call.args[1:]))
 
 
 def following_session(context: StatementContext, call: Call, make: Callable[[Names], Any]) -> Call:
@@ -81,21 +74,6 @@ def following_session(context: StatementContext, call: Call, make: Callable[[Nam
 
     function = context.per_dictionary(f"{id(planned)} in session", for_dictionary)
     return replace(call, names=(*call.names, (IN_SESSION, function)))
-
-
-def _current_schema(transaction: Any) -> str | None:
-    return next(iter(Names(transaction.below, transaction.given_values.path).searched), None)
-
-
-def _current_schemas(transaction: Any, with_implicit: bool) -> Array:
-    if transaction is None:
-        return _schemas((PUBLIC_SCHEMA,), with_implicit)
-    return _schemas(Names(transaction.below, transaction.given_values.path).searched, with_implicit)
-
-
-def _schemas(searched: Sequence[str], with_implicit: bool) -> Array:
-    implicit = ("pg_catalog",) if with_implicit and "pg_catalog" not in searched else ()
-    return Array.of_elements((*implicit, *searched))
 
 
 def _in_session(resolve: Callable[[Names, str], str], transaction: Any, text: str) -> str:
