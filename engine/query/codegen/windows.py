@@ -331,9 +331,8 @@ class _Ordering:
         """What goes on from one frame to the next, where there is such a thing."""
         if aggregate.machine is not None:
             return [aggregate_function(self.expressions, aggregate)]
-        own = next((run for _, run in aggregate.names if isinstance(run, UserAggregateRunner)), None)
-        growing = next((one for _, one in aggregate.names if isinstance(one, Growing)), None)
-        moving = own.moving if own is not None else growing or GROWING.get(aggregate.name) or GROWING.get(kind)
+        own = next((one for _, one in aggregate.names if isinstance(one, (UserAggregateRunner, Growing))), None)
+        moving = own or GROWING.get(aggregate.name) or GROWING.get(kind)
         return [] if moving is None else [self.module.bind(f"moving_{aggregate.name}", moving)]
 
     def _value(self, call: AggregateCall) -> str:

@@ -1,11 +1,12 @@
 """Resolves built-in aggregates to their result types and code templates.
 
-Generated code collects a group's values in a list and passes it to a function, so that the loop runs in C. An
-`AggregateFunction` ignores NULLs. A `GeneralAggregate` also specifies argument types and NULL handling. It covers the
-array, JSON, bitwise, regression and ordered-set aggregates.
+Generated code collects a group's values in a list and passes it to a function, so that the loop runs in C.
+`find_general_aggregate` covers the array, JSON, bitwise and regression aggregates.
 """
 
 from collections.abc import Container, Sequence
+from functools import reduce
+from operator import and_, or_, xor
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.registry import REGISTRY
@@ -32,10 +33,16 @@ from exdbsql.schema.types.sql_types import (
 
 @lazy_dataclass(frozen=True)
 class AggregateFunction:
-    """A resolved aggregate: its result type and its template over the list ``{0}``."""
+    """A resolved aggregate. Its template takes the list ``{0}``, and the other fields are as in `AggregateCall`.
+
+    `argument` is the type to which all arguments are converted, if there is one.
+    """
 
     result: SqlType
     template: str
+    nulls: str = "skip"
+    names: tuple[tuple[str, Any], ...] = ()
+    argument: SqlType | None = None
 
 
 BITS: Final = {"bit_and": "&", "bit_or": "|", "bit_xor": "^"}
@@ -47,7 +54,7 @@ GENERAL_AGGREGATES: Final = {
         *("any_value", *REGRESSIONS, *BITS, *ORDERED_SETS),
     )
 }
-"""Aggregates that resolve to a `GeneralAggregate`."""
+"""Aggregates that `find_general_aggregate` and `ordered_set` resolve."""
 
 AGGREGATE_NAMES: Final = {
     **{name: name for name in ("count", "sum", "avg", "min", "max", "string_agg", "bool_and", "bool_or")},
@@ -59,20 +66,11 @@ AGGREGATE_NAMES: Final = {
 }
 """The built-in aggregates, each with the name of its implementation."""
 
+RANKS: Final = {"rank": BIGINT, "dense_rank": BIGINT, "percent_rank": DOUBLE, "cume_dist": DOUBLE}
+"""Functions that give the place of a row, and their results. With WITHIN GROUP, that row is a hypothetical one."""
+
 WINDOW_FUNCTIONS: Final = frozenset(
-    [
-        "row_number",
-        "rank",
-        "dense_rank",
-        "percent_rank",
-        "cume_dist",
-        "ntile",
-        "lag",
-        "lead",
-        "first_value",
-        "last_value",
-        "nth_value",
-    ]
+    (*RANKS, "row_number", "ntile", "lag", "lead", "first_value", "last_value", "nth_value")
 )
 """Functions that only a window gives a meaning to."""
 
@@ -115,85 +113,46 @@ def _over_numbers(name: str, argument: SqlType) -> AggregateFunction | None:
         return AggregateFunction(NUMERIC, "sum_numeric({0})")
     kind = "float" if argument.is_float else "numeric"
     result = DOUBLE if argument.is_float else NUMERIC
-    match name:
-        case "avg":
-            return AggregateFunction(result, f"avg_{kind}({{0}})")
-        case "stddev_samp" | "var_samp":
-            long = "stddev" if name.startswith("stddev") else "variance"
-            return AggregateFunction(result, f"{long}_{kind}({{0}})")
-        case "stddev_pop" | "var_pop":
-            long = "stddev" if name.startswith("stddev") else "variance"
-            return AggregateFunction(result, f"{long}_{kind}({{0}}, True)")
+    if name == "avg":
+        return AggregateFunction(result, f"avg_{kind}({{0}})")
+    if name in ("stddev_samp", "stddev_pop", "var_samp", "var_pop"):
+        long = "stddev" if name.startswith("stddev") else "variance"
+        return AggregateFunction(result, f"{long}_{kind}({{0}}{', True' if name.endswith('pop') else ''})")
     return None
 
 
-@lazy_dataclass(frozen=True)
-class GeneralAggregate:
-    """A resolved aggregate with argument conversions and NULL handling. None in `args` means no conversion."""
-
-    args: tuple[SqlType | None, ...]
-    result: SqlType
-    template: str
-    nulls: str = "skip"
-    names: tuple[tuple[str, Any], ...] = ()
-
-
-def find_general_aggregate(name: str, types: Sequence[SqlType]) -> GeneralAggregate | None:
+def find_general_aggregate(name: str, types: Sequence[SqlType]) -> AggregateFunction | None:
     """The aggregate for arguments of these types; None where there is none."""
-    if name in REGRESSIONS or name == "regr_count":
-        return _regression(name, types)
-    if name in ("json_object_agg", "jsonb_object_agg"):
-        function = getattr(json, name)
-        result = JSON if name == "json_object_agg" else JSONB
-        names: tuple[tuple[str, Any], ...] = ((name, function),)
-        return GeneralAggregate((None, None), result, f"{name}({{0}})", "keep", names) if len(types) == 2 else None
-    if len(types) != 1:
-        return None
-    (t,) = types
-    if name == "array_agg":
-        return GeneralAggregate(
-            (None,), array_of(t.unconstrained), "array_agg({0})", "keep", (("array_agg", arrays.array_agg),)
-        )
-    if name in ("json_agg", "jsonb_agg"):
-        function = getattr(json, name)
-        return GeneralAggregate(
-            (None,), JSON if name == "json_agg" else JSONB, f"{name}({{0}})", "keep", ((name, function),)
-        )
-    if name == "any_value":
-        return GeneralAggregate((None,), t.unconstrained, "({0} or (None,))[0]")
-    if name in BITS and t.is_integer:
-        return GeneralAggregate((None,), t, f"bits_of({{0}}, {BITS[name]!r})", names=(("bits_of", bits_of),))
+    match name, types:
+        case "regr_count", [y, x] if y.is_numeric and x.is_numeric:
+            return AggregateFunction(BIGINT, "len({0})", "skip_any", argument=DOUBLE)
+        case _, [y, x] if name in REGRESSIONS and y.is_numeric and x.is_numeric:
+            names = (("regression", numbers.regression),)
+            return AggregateFunction(DOUBLE, f"regression({name!r}, {{0}})", "skip_any", names, DOUBLE)
+        case ("json_agg" | "jsonb_agg", [_]) | ("json_object_agg" | "jsonb_object_agg", [_, _]):
+            return _calling(getattr(json, name), JSONB if name.startswith("jsonb") else JSON, "keep")
+        case "array_agg", [t]:
+            return _calling(arrays.array_agg, array_of(t.unconstrained), "keep")
+        case "any_value", [t]:
+            return AggregateFunction(t.unconstrained, "({0} or (None,))[0]")
+        case _, [t] if name in BITS and t.is_integer:
+            return AggregateFunction(t, f"bits_of({{0}}, {BITS[name]!r})", names=(("bits_of", bits_of),))
     return None
 
 
-def _regression(name: str, types: Sequence[SqlType]) -> GeneralAggregate | None:
-    if len(types) != 2 or not all(t.is_numeric for t in types):
-        return None
-    if name == "regr_count":
-        return GeneralAggregate((DOUBLE, DOUBLE), BIGINT, "len({0})", "skip_any")
-    names = (("regression", numbers.regression),)
-    return GeneralAggregate((DOUBLE, DOUBLE), DOUBLE, f"regression({name!r}, {{0}})", "skip_any", names)
+def _calling(function: Any, result: SqlType, nulls: str) -> AggregateFunction:
+    return AggregateFunction(result, f"{function.__name__}({{0}})", nulls, ((function.__name__, function),))
 
 
 def bits_of(values: Sequence[int], op: str) -> int | None:
     """``bit_and``, ``bit_or``, ``bit_xor``."""
-    if not values:
-        return None
-    found = values[0]
-    for value in values[1:]:
-        found = found & value if op == "&" else found | value if op == "|" else found ^ value
-    return found
+    return reduce({"&": and_, "|": or_, "^": xor}[op], values) if values else None
 
 
-def ordered_set(name: str, sorted_type: SqlType, direct: SqlType | None) -> GeneralAggregate | None:
+def ordered_set(name: str, sorted_type: SqlType, direct: SqlType | None) -> AggregateFunction | None:
     """An ordered-set aggregate over values of `sorted_type`; `direct` is the type of the fraction."""
     if name == "mode":
-        names: tuple[tuple[str, Any], ...] = (("mode_value", numbers.mode_value),)
-        return (
-            GeneralAggregate((None,), sorted_type.unconstrained, "mode_value({0})", names=names)
-            if direct is None
-            else None
-        )
+        return _calling(numbers.mode_value, sorted_type.unconstrained, "skip") if direct is None else None
     if direct is None:
         return None
     function = getattr(numbers, name)
@@ -206,5 +165,5 @@ def ordered_set(name: str, sorted_type: SqlType, direct: SqlType | None) -> Gene
         result = target = INTERVAL if is_interval else DOUBLE
     names = ((name, function), ("percentiles", numbers.percentiles))
     if direct.is_array:
-        return GeneralAggregate((target,), array_of(result), f"percentiles({name}, {{0}}, {{1}})", names=names)
-    return GeneralAggregate((target,), result, f"{name}({{0}}, {{1}})", names=names)
+        return AggregateFunction(array_of(result), f"percentiles({name}, {{0}}, {{1}})", names=names, argument=target)
+    return AggregateFunction(result, f"{name}({{0}}, {{1}})", names=names, argument=target)

@@ -32,16 +32,13 @@ Guard = Callable[[Callable[..., Any]], Callable[..., Any]]
 
 
 class UserAggregateRunner:
-    """Computes a user-defined aggregate from the list of a group's arguments.
+    """Computes a user-defined aggregate from the list of a group's arguments, or over the frames of a partition.
 
     Args:
         make: the class or factory of accumulators.
         width: the number of arguments. With two or more, each row is a tuple.
         guard: wraps calls of user code.
         result: converts a result.
-
-    Attributes:
-        moving: the incremental evaluator for windows.
     """
 
     def __init__(self, make: Callable[[], Accumulator], width: int, guard: Guard, result: Callable[[Any], Any]) -> None:
@@ -49,7 +46,7 @@ class UserAggregateRunner:
         self._width = width
         self._result = result
         self._guarded = guard(self._run)
-        self.moving = MovingState(self, guard)
+        self._guarded_over = guard(self._over)
 
     def __call__(self, rows: Sequence[Any]) -> Any:
         """The aggregate of some rows."""
@@ -57,40 +54,24 @@ class UserAggregateRunner:
 
     def _run(self, rows: Sequence[Any]) -> Any:
         made = self._make()
-        self.feed(made.step, rows)
+        self._feed(made.step, rows)
         return self._result(made.finalize())
 
-    def made(self) -> Any:
-        """Create an accumulator."""
-        return self._make()
-
-    def feed(self, call: Callable[..., None], rows: Iterable[Any]) -> None:
+    def _feed(self, call: Callable[..., None], rows: Iterable[Any]) -> None:
         """Call a method with the arguments of each row, except those that FILTER left out."""
         for row in rows:
             if row is not SKIPPED:
                 call(*(row if self._width > 1 else (row,)))
 
-    def converted(self, value: Any) -> Any:
-        """A result as a value of its type."""
-        return self._result(value)
-
-
-class MovingState:
-    """Evaluates all frames of a partition with one accumulator."""
-
-    def __init__(self, run: UserAggregateRunner, guard: Guard) -> None:
-        self._run = run
-        self._guarded = guard(self._over)
-
     def over(
         self, mine: Sequence[Any], frames: Sequence[tuple[int, int]], function: Any, keeps_nulls: bool
     ) -> list[Any] | None:
         """The aggregate of each frame, or None if the class lacks a required method or a frame moves back."""
-        found: list[Any] | None = self._guarded(mine, frames)
+        found: list[Any] | None = self._guarded_over(mine, frames)
         return found
 
     def _over(self, mine: Sequence[Any], frames: Sequence[tuple[int, int]]) -> list[Any] | None:
-        made = self._run.made()
+        made: Any = self._make()
         inverse = getattr(made, "inverse", None)
         if not callable(getattr(made, "value", None)) or not _move_forward(frames, callable(inverse)):
             return None
@@ -101,11 +82,11 @@ class MovingState:
             if frame != last:
                 start, end = frame
                 end = max(start, end)
-                self._run.feed(made.step, mine[high:end])
+                self._feed(made.step, mine[high:end])
                 if inverse is not None:
-                    self._run.feed(inverse, mine[low:start])
+                    self._feed(inverse, mine[low:start])
                 low, high, last = start, max(high, end), frame
-                value = self._run.converted(made.value())
+                value = self._result(made.value())
             results.append(value)
         made.finalize()
         return results

@@ -361,9 +361,9 @@ class AggregateCall:
     name: str
     args: tuple[Expr, ...]
     type: SqlType
-    distinct: bool
-    condition: Expr | None
-    order: tuple[SortKey, ...]
+    distinct: bool = False
+    condition: Expr | None = None
+    order: tuple[SortKey, ...] = ()
     template: str = ""
     nulls: str = "skip"
     direct: tuple[Expr, ...] = ()

@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, TypeVar
 
-from exdbsql.engine.query.functions.aggregates import find_aggregate
+from exdbsql.engine.query.functions.aggregates import RANKS, find_aggregate
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, Quantified
 from exdbsql.engine.query.ir.statements import (
@@ -40,7 +40,6 @@ from exdbsql.schema.types.sql_types import TEXT
 T = TypeVar("T")
 
 _INEQUALITIES: Final = ("<", "<=", ">", ">=")
-_HYPOTHETICAL_SETS: Final = ("rank", "dense_rank", "percent_rank", "cume_dist")
 
 
 def collate_statement(
@@ -215,7 +214,7 @@ class _Rewriter:
     def _aggregate(self, old: p.AggregateCall, new: p.AggregateCall) -> p.AggregateCall:
         if old.name in ("min", "max"):
             return replace(new, args=(self._key(new.args[0], self._name(*old.args), icu.reversible_key),))
-        if old.name in _HYPOTHETICAL_SETS:
+        if old.name in RANKS:
             names = list(map(self._name, old.args, old.direct))
             args, direct = (tuple(map(self._key, values, names)) for values in (new.args, new.direct))
             return replace(new, args=args, direct=direct)

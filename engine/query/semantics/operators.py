@@ -1,7 +1,6 @@
 """Operand and result types of arithmetic, comparison, concatenation and casts."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
 from typing import Final
 
 from exdbsql.engine.query.functions.array_functions import FOR_VECTORS, from_zero
@@ -23,8 +22,8 @@ from exdbsql.engine.query.functions.conversions import (
 from exdbsql.engine.query.functions.enum_versions import are_versions, in_present_version, in_version
 from exdbsql.engine.query.functions.output_forms import for_output
 from exdbsql.engine.query.functions.registry import REGISTRY
-from exdbsql.engine.query.functions.signatures import Function, Resolved, resolve
-from exdbsql.engine.query.ir.expressions import Call, Compare, Const, Expr, Param
+from exdbsql.engine.query.functions.signatures import Resolved, resolve
+from exdbsql.engine.query.ir.expressions import Call, Compare, Const, Expr, Param, slots
 from exdbsql.engine.query.library.json_values import RawJson
 from exdbsql.engine.query.semantics import interval_operations
 from exdbsql.engine.query.semantics.context import ASSIGN, COMPARE, OPERAND, STRICT, StatementContext
@@ -159,23 +158,18 @@ def call_of(context: StatementContext, node: syntax.Node, found: Resolved, args:
             arg = convert(arg, TEXT)
         if function.name in _PRINT_ARGUMENTS or "json" in function.name:
             arg = for_output(arg)
-        converted.append(resolved(context, node, arg, TEXT) if arg.type is None else _for_json(function, arg, target))
-    slots = [f"{{{i}}}" for i in range(len(converted))]
-    template = function.template
+        if target is None and "json" in function.name:
+            arg = embedded_json(arg)
+        converted.append(resolved(context, node, arg, TEXT) if arg.type is None else arg)
+    template, names = function.template, function.names
     if function.name in FOR_VECTORS and is_vector(args[0].type):
-        template, function = (
-            f"from_zero({template})",
-            replace(function, names=(*function.names, ("from_zero", from_zero))),
-        )
+        template, names = f"from_zero({template})", (*names, ("from_zero", from_zero))
     if function.types_too:
-        types = tuple(arg.type for arg in converted)
-        template, function = (
-            template.replace("(", "(types, ", 1),
-            replace(function, names=(*function.names, ("types", types))),
-        )
+        template = template.replace("(", "(types, ", 1)
+        names = *names, ("types", tuple(arg.type for arg in converted))
     if function.variadic:
-        rest = "".join(f"{slot}, " for slot in slots[1:])
-        template = template.replace("{all}", ", ".join(slots)).replace("{rest}", rest)
+        rest = "".join(f"{{{at}}}, " for at in range(1, len(args)))
+        template = template.replace("{all}", slots(len(args))).replace("{rest}", rest)
     nullable = function.nullable or (function.strict and any(a.nullable for a in converted))
     return Call(
         found.result,
@@ -185,17 +179,17 @@ def call_of(context: StatementContext, node: syntax.Node, found: Resolved, args:
         tuple(converted),
         strict=function.strict,
         checked=function.checked,
-        names=function.names,
+        names=names,
         volatility=function.volatility,
         is_quick=function.is_quick,
     )
 
 
-def _for_json(function: Function, arg: Expr, target: SqlType | None) -> Expr:
+def embedded_json(arg: Expr) -> Expr:
     """A json goes as it is into the document that a function builds; its text is not a string there."""
-    if target is None and arg.type == JSON and "json" in function.name:
-        return Call(JSON, arg.nullable, "json", "RawJson({0})", (arg,), names=(("RawJson", RawJson),))
-    return arg
+    if arg.type != JSON:
+        return arg
+    return Call(JSON, arg.nullable, "json", "RawJson({0})", (arg,), names=(("RawJson", RawJson),))
 
 
 def sortable(context: StatementContext, node: syntax.Node | None, expr: Expr) -> Expr:

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any
 
 from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.routines import routine_aggregates
@@ -11,6 +11,8 @@ from exdbsql.engine.query.functions.aggregates import (
     AGGREGATE_NAMES,
     GENERAL_AGGREGATES,
     ORDERED_SETS,
+    RANKS,
+    AggregateFunction,
     find_aggregate,
     find_general_aggregate,
     ordered_set,
@@ -21,7 +23,6 @@ from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import Resolved, resolve
 from exdbsql.engine.query.ir.expressions import Call, Case, Column, Expr, null, true
 from exdbsql.engine.query.ir.plan import AggregateCall, SortKey, used_rels, walk
-from exdbsql.engine.query.library.json_values import RawJson
 from exdbsql.engine.query.library.number_values import hypothetical_rank
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.collation_derivation import with_collation
@@ -31,7 +32,7 @@ from exdbsql.engine.query.semantics.ordering_operators import check_ordering_ope
 from exdbsql.engine.query.semantics.overloads import Match
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, BYTEA, DOUBLE, JSON, TEXT, array_of
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, BYTEA, DOUBLE, TEXT, array_of
 
 
 def sort_key(binder: ExpressionBinder, node: syntax.SortKey) -> SortKey:
@@ -55,7 +56,7 @@ def bind(binder: ExpressionBinder, node: syntax.Call, match: Match | None = None
     if not used_rels(call.direct):
         return _added(binder, node, call)
     # The direct arguments differ between groups, so the aggregate only collects the values.
-    if call.name in HYPOTHETICAL_SETS and any(arg.known_type.is_text for arg in call.direct):
+    if call.name in RANKS and any(arg.known_type.is_text for arg in call.direct):
         raise context.unsupported(node, f"a text argument of {call.name} that uses columns")
     values = _added(binder, node, replace(call, name="values", type=TEXT, template="list({0})", direct=(), names=()))
     return Call(call.type, True, call.name, call.template, (values, *call.direct), strict=False, names=call.names)
@@ -99,10 +100,10 @@ def bound_call(
         raise context.error(node, f"{name}(*) does not exist", sqlstate.UNDEFINED_FUNCTION)
     if node.is_within_group and node.is_distinct:
         raise context.error(node, "cannot use DISTINCT with WITHIN GROUP", sqlstate.SYNTAX_ERROR)
-    if node.is_within_group and name in HYPOTHETICAL_SETS:
-        return _hypothetical_call(context, inner, node, name, condition)
+    if node.is_within_group and name in RANKS:
+        return replace(_hypothetical_call(context, inner, node, name), condition=condition)
     if node.is_within_group or (name in ORDERED_SETS and node.name not in context.aggregates):
-        return _ordered_set_call(context, inner, node, name, condition)
+        return replace(_ordered_set_call(context, inner, node, name), condition=condition)
     args = _arguments(inner, node, name)
     order = tuple(sort_key(inner, key) for key in node.order)
     if node.is_distinct:
@@ -114,7 +115,7 @@ def bound_call(
     elif (overload := _registered_overload(context, name, args)) is not None:
         made = operators.call_of(context, node, overload, args)
         nulls = "keep" if not made.strict else "skip" if len(args) == 1 else "skip_any"
-        call = AggregateCall(name, made.args, made.known_type, False, None, (), made.template, nulls, (), made.names)
+        call = AggregateCall(name, made.args, made.known_type, template=made.template, nulls=nulls, names=made.names)
     elif name in GENERAL_AGGREGATES:
         call = _general_call(context, node, name, args)
     else:
@@ -164,44 +165,33 @@ def _plain_call(context: StatementContext, node: syntax.Call, name: str, args: l
     if name == "count" and not args:
         if not (node.is_star or node.args):
             raise context.error(node, "count() needs one argument", sqlstate.UNDEFINED_FUNCTION, "count(*) counts rows")
-        return AggregateCall(name, (), BIGINT, False, None, ())
+        return AggregateCall(name, (), BIGINT)
     if name == "string_agg" and len(args) == 1:
         raise operators.no_function(context, node, name, args, "give a separator")
     if name == "string_agg":
         args = [as_text(arg) for arg in args]
-    found = (
-        find_aggregate(name, args[0].type)
-        if name in AGGREGATE_NAMES and len(args) == 1 + (name == "string_agg")
-        else None
-    )
-    if found is None:
+    has_width = name in AGGREGATE_NAMES and len(args) == 1 + (name == "string_agg")
+    if not has_width or (found := find_aggregate(name, args[0].type)) is None:
         raise _missing(context, node, node.name, args)
     if name == "string_agg":
-        args = [
-            convert(args[0], found.result),
-            operators.implicit(context, node, args[1], found.result, "the separator"),
-        ]
-    return AggregateCall(name, tuple(args), found.result, False, None, ())
+        separator = operators.implicit(context, node, args[1], found.result, "the separator")
+        args = [convert(args[0], found.result), separator]
+    return AggregateCall(name, tuple(args), found.result)
 
 
 def _general_call(context: StatementContext, node: syntax.Call, name: str, args: list[Expr]) -> AggregateCall:
     found = find_general_aggregate(name, [a.known_type for a in args])
     if found is None:
         raise _missing(context, node, name, args)
-    converted = [
-        operators.coerced(context, node, a, t) if t is not None else a for a, t in zip(args, found.args, strict=True)
-    ]
+    if found.argument is not None:
+        args = [operators.coerced(context, node, arg, found.argument) for arg in args]
     if "json" in name:
-        converted = [_raw(for_output(a)) for a in converted]
-    return AggregateCall(
-        name, tuple(converted), found.result, False, None, (), found.template, found.nulls, (), found.names
-    )
+        args = [operators.embedded_json(for_output(arg)) for arg in args]
+    return _call_of(name, found, args)
 
 
-def _raw(arg: Expr) -> Expr:
-    if arg.type != JSON:
-        return arg
-    return Call(JSON, arg.nullable, "json", "RawJson({0})", (arg,), names=(("RawJson", RawJson),))
+def _call_of(name: str, found: AggregateFunction, args: Sequence[Expr]) -> AggregateCall:
+    return AggregateCall(name, tuple(args), found.result, template=found.template, nulls=found.nulls, names=found.names)
 
 
 def _missing(context: StatementContext, node: syntax.Expression, name: str, args: list[Expr]) -> Exception:
@@ -210,7 +200,7 @@ def _missing(context: StatementContext, node: syntax.Expression, name: str, args
 
 
 def _ordered_set_call(
-    context: StatementContext, inner: ExpressionBinder, node: syntax.Call, name: str, condition: Expr | None
+    context: StatementContext, inner: ExpressionBinder, node: syntax.Call, name: str
 ) -> AggregateCall:
     """``percentile_cont(fraction) WITHIN GROUP (ORDER BY value)`` and its kin."""
     if name not in ORDERED_SETS:
@@ -228,25 +218,18 @@ def _ordered_set_call(
     direct: list[Expr] = [inner.bind(n) for n in node.args]
     fraction = None
     if direct:
-        wanted = array_of(DOUBLE) if direct[0].type is not None and direct[0].type.is_array else DOUBLE
-        direct = [operators.implicit(context, node, direct[0], wanted, f"the fraction of {name}")]
-        fraction = wanted
+        fraction = array_of(DOUBLE) if direct[0].type is not None and direct[0].type.is_array else DOUBLE
+        direct = [operators.implicit(context, node, direct[0], fraction, f"the fraction of {name}")]
     found = ordered_set(name, key.expr.known_type, fraction)
     if found is None:
         raise _missing(context, node, name, [*direct, key.expr])
-    value = key.expr if found.args[0] is None else operators.coerced(context, node, key.expr, found.args[0])
+    value = key.expr if found.argument is None else operators.coerced(context, node, key.expr, found.argument)
     order = (SortKey(value, key.descending, key.nulls_first),)
-    return AggregateCall(
-        name, (value,), found.result, False, condition, order, found.template, "skip", tuple(direct), found.names
-    )
-
-
-HYPOTHETICAL_SETS: Final = {"rank": BIGINT, "dense_rank": BIGINT, "percent_rank": DOUBLE, "cume_dist": DOUBLE}
-"""Functions that say which place a row would have among those of a group, and their results."""
+    return replace(_call_of(name, found, [value]), order=order, direct=tuple(direct))
 
 
 def _hypothetical_call(
-    context: StatementContext, inner: ExpressionBinder, node: syntax.Call, name: str, condition: Expr | None
+    context: StatementContext, inner: ExpressionBinder, node: syntax.Call, name: str
 ) -> AggregateCall:
     """``rank(values) WITHIN GROUP (ORDER BY keys)`` and its kin."""
     if len(node.args) != len(node.order):
@@ -265,19 +248,8 @@ def _hypothetical_call(
     order = tuple((key.descending, key.nulls_first) for key in keys)
     values = "".join(f"{{{i + 1}}}, " for i in range(len(direct)))
     template = f"hypothetical_rank({name!r}, {{0}}, ({values}), {order!r})"
-    names = (("hypothetical_rank", hypothetical_rank),)
-    return AggregateCall(
-        name,
-        tuple(args),
-        HYPOTHETICAL_SETS[name],
-        False,
-        condition,
-        (),
-        template,
-        "keep",
-        tuple(direct),
-        names,
-    )
+    found = AggregateFunction(RANKS[name], template, "keep", (("hypothetical_rank", hypothetical_rank),))
+    return replace(_call_of(name, found, args), direct=tuple(direct))
 
 
 def _user_defined_call(context: StatementContext, node: syntax.Call, own: Any, args: list[Expr]) -> AggregateCall:
@@ -288,15 +260,4 @@ def _user_defined_call(context: StatementContext, node: syntax.Call, own: Any, a
         operators.implicit(context, node, a, t, f"argument of {own.name}") for a, t in zip(args, own.args, strict=True)
     ]
     name = f"own_{own.name}"
-    return AggregateCall(
-        own.name,
-        tuple(converted),
-        own.result,
-        False,
-        None,
-        (),
-        f"{name}({{0}})",
-        "keep",
-        (),
-        ((name, own.run),),
-    )
+    return _call_of(own.name, AggregateFunction(own.result, f"{name}({{0}})", "keep", ((name, own.run),)), converted)

@@ -12,7 +12,7 @@ from typing import Final
 from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.functions import aggregates, calls
 from exdbsql.engine.query.binder.functions.aggregates import sort_key
-from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
+from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, RANKS, WINDOW_FUNCTIONS
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.ir.expressions import Column, Const, Expr
 from exdbsql.engine.query.ir.plan import (
@@ -35,7 +35,6 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import (
     BIGINT,
     DATE,
-    DOUBLE,
     INTEGER,
     INTERVAL,
     NUMERIC,
@@ -46,13 +45,7 @@ from exdbsql.schema.types.sql_types import (
 )
 from exdbsql.schema.versioning.overrides import overridable
 
-_RANKS: Final = {
-    "row_number": BIGINT,
-    "rank": BIGINT,
-    "dense_rank": BIGINT,
-    "percent_rank": DOUBLE,
-    "cume_dist": DOUBLE,
-}
+_RANKS: Final = {"row_number": BIGINT, **RANKS}
 
 
 @lazy_dataclass()

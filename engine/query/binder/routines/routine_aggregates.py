@@ -43,7 +43,7 @@ def bound_call(inner: ExpressionBinder, node: syntax.Call, match: Match) -> Aggr
     assert match.routine.aggregation is not None
     state = types.actual(routine_type(context.dictionary, match.routine.aggregation.state_type))
     machine = _state_machine(inner, match.routine, base_and_domain(state)[0], [arg.known_type for arg in args])
-    call = AggregateCall(name, tuple(args) or (true(),), machine.final.known_type, False, None, ())
+    call = AggregateCall(name, tuple(args) or (true(),), machine.final.known_type)
     return replace(call, template="own_aggregate({0})", nulls="keep", machine=machine)
 
 
