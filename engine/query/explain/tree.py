@@ -132,8 +132,7 @@ def _qualified(plan: Plan) -> Plan:
             return replace(expr, name=f"{aliases[expr.rel]}.{expr.name}")
         return None
 
-    qualified: Plan = rewrite(plan, change)
-    return qualified
+    return rewrite(plan, change)
 
 
 def _inputs(plan: Plan) -> list[tuple[str, Plan]]:

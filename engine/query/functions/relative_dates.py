@@ -64,5 +64,4 @@ def without_clock(value: Expr) -> Expr:
         names = (*part.names, ("at_time", at_time))
         return replace(part, template=template, args=(without_clock(part.args[0]),), names=names)
 
-    result: Expr = rewrite(value, stopped)
-    return result
+    return rewrite(value, stopped)

@@ -14,13 +14,14 @@ from dataclasses import field, fields, replace
 from functools import partial
 from itertools import chain
 from operator import attrgetter, is_
-from typing import Any, Final
+from typing import Any, Final, TypeVar, overload
 
 from exdbsql.engine.query.ir.expressions import Column, Expr, Node
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import SqlType
 
+T = TypeVar("T")
 Origin = tuple[int, int]
 """The OID of a table or view, and the number of one of its columns, from 1."""
 
@@ -603,10 +604,8 @@ class Recursive(Plan):
 def output_columns(plan: Plan) -> tuple[OutputColumn, ...]:
     """The visible columns of a rows node."""
     match plan:
-        case Project(columns=columns) | Values(columns=columns) | SetOperation(columns=columns):
-            return columns
-        case Recursive(columns=columns):
-            return columns
+        case Project() | Values() | SetOperation() | Recursive():
+            return plan.columns
         case Cut(child=child, visible=visible):
             return output_columns(child)[:visible]
         case Distinct(child=child) | Sort(child=child) | Limit(child=child) | LimitWithTies(child=child):
@@ -616,6 +615,10 @@ def output_columns(plan: Plan) -> tuple[OutputColumn, ...]:
     raise AssertionError(plan)
 
 
+@overload
+def rewrite(value: Expr, change: Callable[[Expr], Expr | None]) -> Expr: ...
+@overload
+def rewrite(value: T, change: Callable[[Expr], Expr | None]) -> T: ...
 @recursive
 def rewrite(value: Any, change: Callable[[Expr], Expr | None]) -> Any:
     """`value` (an expression, a plan, or a tuple of them) with every expression for which `change` gives another replaced.

@@ -5,12 +5,13 @@ The new row is a separate relation (`row_rel`). Constraints and RETURNING are ex
 
 from __future__ import annotations
 
-from dataclasses import field, fields
+from collections.abc import Callable
+from dataclasses import field, fields, replace
 from typing import Any, Final, Literal
 
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.immutable import immutable
-from exdbsql.engine.query.ir.plan import OutputColumn, Plan
+from exdbsql.engine.query.ir.plan import CHILD_FIELDS, OutputColumn, Plan
 from exdbsql.schema.model.table import Table, UniqueKey
 from exdbsql.schema.model.triggers import Event, Trigger
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -197,6 +198,14 @@ def events_of(change: Change) -> tuple[Event, ...]:
     if isinstance(change, Insert):
         return ("INSERT",) if change.conflict is None or change.conflict.new_row is None else ("INSERT", "UPDATE")
     return ("UPDATE",) if isinstance(change, Update) else ("DELETE",)
+
+
+def map_children(node: Any, change: Callable[[Any], Any]) -> Any:
+    """A tuple, an expression, a plan node or a clause of a change, with `change` applied to its direct parts."""
+    if type(node) is tuple:
+        return tuple([change(item) for item in node])
+    names = CHILD_FIELDS.get(type(node)) or STATEMENT_FIELDS.get(type(node))
+    return replace(node, **{name: change(getattr(node, name)) for name in names}) if names else node
 
 
 def as_tuple(value: Any) -> Any:

@@ -43,8 +43,7 @@ def depends_on_zone(value: Expr) -> bool:
 
 def evaluated_in_utc(value: Expr) -> Expr:
     """The expression with the result that it has in UTC, in every session."""
-    fixed: Expr = rewrite(value, _call_in_utc)
-    return fixed
+    return rewrite(value, _call_in_utc)
 
 
 def _call_in_utc(call: Expr) -> Expr | None:

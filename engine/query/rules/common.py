@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Sequence
 from dataclasses import replace
+from functools import wraps
 from operator import is_
-from typing import Any, Protocol, TypeAlias, TypeVar
+from typing import Any, Protocol, TypeAlias, TypeVar, overload
 
 from exdbsql.engine.mvcc.indexing.operator_classes import OperatorClass
 from exdbsql.engine.partitions.tree import PartitionTree
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Access, Plan, Scan, holds_plan, plan_fields
-from exdbsql.engine.query.ir.statements import STATEMENT_FIELDS, Change
+from exdbsql.engine.query.ir.statements import STATEMENT_FIELDS, Change, map_children
 from exdbsql.schema.model.table import IndexDef, Table
 from exdbsql.schema.threads.recursion import recursive
 
@@ -99,6 +100,15 @@ class Statistics(Protocol):
 Rule: TypeAlias = Callable[[Plan, Statistics], Plan]
 
 
+def for_each_node(rule: Rule) -> Rule:
+    """Make a rule for whole plans from one that changes a single node."""
+    return wraps(rule)(lambda plan, statistics: map_plans(plan, lambda node: rule(node, statistics)))
+
+
+@overload
+def map_plans(value: Plan, change: Callable[[Plan], Plan]) -> Plan: ...
+@overload
+def map_plans(value: object, change: Callable[[Plan], Plan]) -> object: ...
 @recursive
 def map_plans(value: Any, change: Callable[[Plan], Plan]) -> Any:
     """`value` with `change` applied to every plan node in it, the innermost first."""
@@ -117,8 +127,6 @@ def map_plans(value: Any, change: Callable[[Plan], Plan]) -> Any:
 
 def map_part(part: Any, change: Callable[[Plan], Plan]) -> Any:
     """Like `map_plans`, but also for a change and its clauses."""
-    if type(part) is tuple:
-        return tuple(map_part(item, change) for item in part)
-    if names := STATEMENT_FIELDS.get(type(part)):
-        return replace(part, **{name: map_part(getattr(part, name), change) for name in names})
+    if type(part) is tuple or type(part) in STATEMENT_FIELDS:
+        return map_children(part, lambda one: map_part(one, change))
     return map_plans(part, change)

@@ -13,11 +13,11 @@ from exdbsql.engine.query.functions.aggregates import RANKS, find_aggregate
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, Quantified
 from exdbsql.engine.query.ir.statements import (
-    STATEMENT_FIELDS,
     Change,
     Insert,
     Returning,
     as_tuple,
+    map_children,
 )
 from exdbsql.engine.query.library import icu
 from exdbsql.engine.query.semantics.collation_derivation import (
@@ -138,10 +138,7 @@ class _Rewriter:
 
     @recursive
     def apply(self, old: Any) -> Any:
-        if type(old) is tuple:
-            return tuple([self.apply(item) for item in old])
-        names = p.CHILD_FIELDS.get(type(old)) or STATEMENT_FIELDS.get(type(old))
-        new = replace(old, **{name: self.apply(getattr(old, name)) for name in names}) if names else old
+        new = map_children(old, self.apply)
         new = self._ordered(old, new)
         return new if self._equality is None else self._equality.apply(old, new)
 

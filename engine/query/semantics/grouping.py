@@ -135,5 +135,4 @@ class Grouping:
                 return Column(part.type, part.nullable, part.rel, part.index - _KEY_PLACE + count, part.name)
             return None
 
-        changed: T = rewrite(expr, change)
-        return changed
+        return rewrite(expr, change)

@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import combinations
 from itertools import product as cartesian
+from math import prod
 from typing import Any, Final
 
 from exdbsql.engine.query.ir.expressions import Call, Case, Compare, Expr, InList, Logical, Not
@@ -35,10 +36,7 @@ class SetsOfKeys:
     def product(self, items: Sequence[syntax.Expression]) -> list[Places]:
         """The cross product of the grouping sets of all items."""
         alternatives = [self._sets(item) for item in items]
-        count = 1
-        for choices in alternatives:
-            count *= len(choices)
-        if count > MAX_SETS:
+        if prod(map(len, alternatives)) > MAX_SETS:
             raise self.context.error(items[0], f"too many grouping sets present (maximum {MAX_SETS})", "54001")
         return [_joined(choice) for choice in cartesian(*alternatives)]
 

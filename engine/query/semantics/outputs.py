@@ -66,18 +66,16 @@ def convert_outputs(context: StatementContext, plan: Plan, types: Sequence[SqlTy
             return replace(
                 plan, rows=rows, columns=tuple(replace(c, nullable=n) for c, n in zip(columns, nullable, strict=True))
             )
-        case SetOperation(every=True) | SetOperation():
-            if any(c.type is not None and t is not None and c.type != t for c, t in zip(columns, types, strict=False)):
-                return _wrapped(context, plan, types)
+        case With():
+            return replace(plan, body=convert_outputs(context, plan.body, types))
+        case _ if any(c.type and t and c.type != t for c, t in zip(columns, types, strict=False)):
+            return _wrapped(context, plan, types)
+        case SetOperation():
             left, right = convert_outputs(context, plan.left, types), convert_outputs(context, plan.right, types)
             new = tuple(replace(c, type=c.type or o.type) for c, o in zip(columns, output_columns(left), strict=False))
             return replace(plan, left=left, right=right, columns=new)
         case Sort() | Limit() | LimitWithTies() | Cut() | Distinct():
-            if any(c.type is not None and t is not None and c.type != t for c, t in zip(columns, types, strict=False)):
-                return _wrapped(context, plan, types)
             return replace(plan, child=convert_outputs(context, plan.child, types))
-        case With():
-            return replace(plan, body=convert_outputs(context, plan.body, types))
     raise AssertionError(plan)
 
 

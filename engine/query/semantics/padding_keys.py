@@ -11,7 +11,7 @@ from typing import Any, Final
 from exdbsql.engine.query.functions.conversions import without_padding
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
-from exdbsql.engine.query.ir.statements import STATEMENT_FIELDS
+from exdbsql.engine.query.ir.statements import map_children
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.threads.recursion import recursive
@@ -134,10 +134,7 @@ class _Rewriter:
 
     @recursive
     def apply(self, old: Any) -> Any:
-        if type(old) is tuple:
-            return tuple([self.apply(item) for item in old])
-        names = p.CHILD_FIELDS.get(type(old)) or STATEMENT_FIELDS.get(type(old))
-        new = replace(old, **{name: self.apply(getattr(old, name)) for name in names}) if names else old
+        new = map_children(old, self.apply)
         match new:
             case Column() if self._holds_key(new):
                 return _call(padded_value, new)

@@ -23,8 +23,7 @@ from exdbsql.schema.versioning.overrides import overridable
 
 def with_definition_names(context: StatementContext, value: Expr) -> Expr:
     """An expression of a stored text, in which the conversions between names and OIDs follow these rules."""
-    bound: Expr = rewrite(value, partial(_bound_conversion, context))
-    return bound
+    return rewrite(value, partial(_bound_conversion, context))
 
 
 def _bound_conversion(context: StatementContext, call: Expr) -> Expr | None:

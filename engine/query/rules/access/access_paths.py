@@ -41,19 +41,6 @@ from exdbsql.engine.query.rules.indexes.candidate_indexes import Candidate, KeyP
 from exdbsql.engine.query.rules.indexes.index_searches import searches
 from exdbsql.schema.threads.recursion import recursive
 
-__all__ = [
-    "SOME_ROWS",
-    "OrderedPath",
-    "Path",
-    "apply",
-    "best_path",
-    "choose",
-    "counted",
-    "is_small_lookup",
-    "ordered_path",
-    "paths",
-]
-
 _NO_INDEX: Final = Candidate(None, (), False)
 _FEW_ROWS: Final = 16
 _FEW_ARMS: Final = 8
@@ -62,10 +49,9 @@ _MOST_ARMS: Final = 256
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Choose the access path of every scan."""
-    found: Plan = map_plans(
+    return map_plans(
         plan, lambda node: choose(node, statistics) if isinstance(node, Scan) and node.access is None else node
     )
-    return found
 
 
 def choose(scan: Scan, statistics: Statistics) -> Scan:

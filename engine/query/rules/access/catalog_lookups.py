@@ -93,8 +93,7 @@ def within_exists(plan: Plan, statistics: Statistics) -> Plan:
             return replace(expr, plan=query)
         return None
 
-    changed: Plan = rewrite(plan, change) if _full_scans(plan) else plan
-    return changed
+    return rewrite(plan, change) if _full_scans(plan) else plan
 
 
 def _is_tree(node: object) -> bool:

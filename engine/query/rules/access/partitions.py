@@ -33,8 +33,7 @@ def apply(plan: p.Plan, statistics: Statistics) -> p.Plan:
     """Give each scan of a partitioned table its `PartitionedAccess`."""
     if not any(type(node) is p.Scan and statistics.tree(node.table) for node in p.walk(plan)):
         return plan
-    found: p.Plan = map_plans(plan, lambda node: _completed(node, statistics) if isinstance(node, p.Scan) else node)
-    return found
+    return map_plans(plan, lambda node: _completed(node, statistics) if isinstance(node, p.Scan) else node)
 
 
 def _completed(scan: p.Scan, statistics: Statistics) -> p.Scan:

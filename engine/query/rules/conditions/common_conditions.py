@@ -11,22 +11,18 @@ from __future__ import annotations
 from exdbsql.engine.query.ir.expressions import Expr, Logical, conjunction, conjuncts
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, used_rels, walk
 from exdbsql.engine.query.ir.volatility import differs_per_call, locks_rows
-from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.engine.query.rules.common import Statistics, for_each_node
 from exdbsql.schema.types.sql_types import BOOLEAN
 
 
-def apply(plan: Plan, statistics: Statistics) -> Plan:
+@for_each_node
+def apply(node: Plan, statistics: Statistics) -> Plan:
     """Rewrite the conditions of filters, inner joins and left joins."""
-
-    def change(node: Plan) -> Plan:
-        if isinstance(node, Filter):
-            return Filter(node.child, _rewritten(node.conditions))
-        if isinstance(node, Join) and node.kind != "full" and node.conditions:
-            return Join(node.kind, node.left, node.right, _rewritten(node.conditions))
-        return node
-
-    changed: Plan = map_plans(plan, change)
-    return changed
+    if isinstance(node, Filter):
+        return Filter(node.child, _rewritten(node.conditions))
+    if isinstance(node, Join) and node.kind != "full" and node.conditions:
+        return Join(node.kind, node.left, node.right, _rewritten(node.conditions))
+    return node
 
 
 def _rewritten(conditions: tuple[Expr, ...]) -> tuple[Expr, ...]:

@@ -56,8 +56,7 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Rewrite WHERE, HAVING, ON and ORDER BY."""
     if all(_changed(statistics, node) is node for node in walk(plan) if type(node) in (Filter, Join, Sort)):
         return plan
-    changed: Plan = map_plans(plan, partial(_changed, statistics))
-    return changed
+    return map_plans(plan, partial(_changed, statistics))
 
 
 def _changed(statistics: Statistics, node: Plan) -> Plan:
@@ -152,8 +151,7 @@ def _is_null(expr: Expr, statistics: Statistics) -> bool | None:
 
 def _value(expr: Expr, statistics: Statistics) -> Expr:
     """An equal expression in which CASE and COALESCE have lost the branches that are not taken."""
-    simpler: Expr = rewrite(expr, partial(_chosen, statistics))
-    return simpler
+    return rewrite(expr, partial(_chosen, statistics))
 
 
 @recursive

@@ -41,8 +41,7 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
     stream = plan.body if isinstance(plan, With) else plan
     while hasattr(stream, "child"):
         stream = stream.child
-    changed: Plan = map_plans(plan, partial(_changed, provided_rels(stream)))
-    return changed
+    return map_plans(plan, partial(_changed, provided_rels(stream)))
 
 
 def _changed(outermost: frozenset[int], node: Plan) -> Plan:

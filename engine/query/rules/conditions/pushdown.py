@@ -33,28 +33,24 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.ir.strictness import rejects_nulls
 from exdbsql.engine.query.ir.volatility import differs_per_call, may_move
-from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.engine.query.rules.common import Statistics, for_each_node
 from exdbsql.engine.query.rules.conditions.condition_order import barrier_filters, in_order
 from exdbsql.engine.query.rules.conditions.group_conditions import may_fail_by_row, selects_whole_groups
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import SqlType
 
 
-def apply(plan: Plan, statistics: Statistics) -> Plan:
+@for_each_node
+def apply(node: Plan, statistics: Statistics) -> Plan:
     """Push every filter down."""
-
-    def change(node: Plan) -> Plan:
-        if isinstance(node, Filter) and not node.is_one_time:
-            parts = [p for c in node.conditions for p in conjuncts(c)]
-            return push(node.child, parts)
-        if isinstance(node, Join) and node.kind == "inner" and node.conditions:
-            return push(replace(node, conditions=()), [p for c in node.conditions for p in conjuncts(c)])
-        if isinstance(node, Join) and node.kind == "left" and node.conditions:
-            return _into_right(node)
-        return node
-
-    changed: Plan = map_plans(plan, change)
-    return changed
+    if isinstance(node, Filter) and not node.is_one_time:
+        parts = [p for c in node.conditions for p in conjuncts(c)]
+        return push(node.child, parts)
+    if isinstance(node, Join) and node.kind == "inner" and node.conditions:
+        return push(replace(node, conditions=()), [p for c in node.conditions for p in conjuncts(c)])
+    if isinstance(node, Join) and node.kind == "left" and node.conditions:
+        return _into_right(node)
+    return node
 
 
 def push(plan: Plan, conditions: list[Expr]) -> Plan:

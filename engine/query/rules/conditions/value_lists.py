@@ -36,8 +36,7 @@ _FEWEST_ROWS: Final = 8
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Rewrite every expression of the plan."""
-    changed: Plan = rewrite(plan, _changed)
-    return changed
+    return rewrite(plan, _changed)
 
 
 def _changed(expr: Expr) -> Expr | None:
@@ -72,24 +71,13 @@ def _as_row_list(expr: Logical) -> Expr | None:
 
 def _with_lists(expr: Logical) -> Expr | None:
     """An OR whose equalities of one column with values are gathered in lists; None where there are none to gather."""
-    values: dict[tuple[int, int], list[Expr]] = {}
-    for arg in expr.args:
+    groups: dict[object, list[Expr]] = {}
+    for at, arg in enumerate(expr.args):
         found = _values_of(arg)
-        if found is not None:
-            values.setdefault((found[0].rel, found[0].index), []).append(arg)
-    several = {place for place, args in values.items() if len(args) > 1}
-    if not several:
+        groups.setdefault(at if found is None else (found[0].rel, found[0].index), []).append(arg)
+    if len(groups) == len(expr.args):
         return None
-    parts: list[Expr] = []
-    done: set[tuple[int, int]] = set()
-    for arg in expr.args:
-        found = _values_of(arg)
-        place = None if found is None else (found[0].rel, found[0].index)
-        if place is None or place not in several:
-            parts.append(rewrite(arg, _changed))
-        elif place not in done:
-            done.add(place)
-            parts.append(_joined(values[place]))
+    parts = [_joined(args) if len(args) > 1 else rewrite(args[0], _changed) for args in groups.values()]
     return parts[0] if len(parts) == 1 else Logical(BOOLEAN, expr.nullable, "or", tuple(parts))
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from exdbsql.engine.query.binder.index_matching import BoundIndex
@@ -140,21 +141,16 @@ def _key_parts(index: IndexDef, bound: BoundIndex, scan: Scan, statistics: Stati
             expr: Expr = _column(table, scan.rel, table.column_index(column.name))
             parts.append(KeyPart(expr, column.descending, nulls_first))
         else:
-            parts.append(KeyPart(part, column.descending, nulls_first, _comparison(statistics, scan.rel, own, within)))
+            matches = partial(_matches, statistics, scan.rel, own, within)
+            parts.append(KeyPart(part, column.descending, nulls_first, matches))
     return tuple(parts)
 
 
-def _comparison(
-    statistics: Statistics, rel: int, part: Expr | None, context: StatementContext | None
-) -> Callable[[Expr], bool]:
-    def matches(expr: Expr) -> bool:
-        matcher = statistics.matcher(rel)
-        found = matcher.same(expr, part, context)
-        if found or matcher.decisive:
-            matcher.pin(matched=found)
-        return found
-
-    return matches
+def _matches(statistics: Statistics, rel: int, part: Expr | None, context: StatementContext | None, expr: Expr) -> bool:
+    matcher = statistics.matcher(rel)
+    found = matcher.same(expr, part, context)
+    matcher.pin(matched=found)
+    return found
 
 
 def _plain(index: IndexDef, table: Table, rel: int) -> Candidate:

@@ -5,22 +5,19 @@ from __future__ import annotations
 from dataclasses import replace
 
 from exdbsql.engine.query.ir.plan import Join, Plan, Scan, provided_rels, used_rels
-from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.engine.query.rules.common import Statistics, for_each_node
 from exdbsql.engine.query.rules.costing import unit_costs
 from exdbsql.engine.query.rules.costing.estimates import estimate
 from exdbsql.engine.query.rules.costs import cost
 from exdbsql.engine.query.rules.joins.join_methods import JoinMethods
 
 
-def apply(plan: Plan, statistics: Statistics) -> Plan:
+@for_each_node
+def apply(join: Plan, statistics: Statistics) -> Plan:
     """Choose the joins that use an index."""
-    found: Plan = map_plans(plan, lambda node: _index_join(node, statistics) if isinstance(node, Join) else node)
-    return found
-
-
-def _index_join(join: Join, statistics: Statistics) -> Join:
-    right = join.right
-    if join.kind == "full" or not join.conditions or not isinstance(right, Scan) or right.access is not None:
+    if not isinstance(join, Join) or join.kind == "full" or not join.conditions:
+        return join
+    if not isinstance(right := join.right, Scan) or right.access is not None:
         return join
     left, rows, total = provided_rels(join.left), estimate(right, statistics), cost(right, statistics).total
     methods = JoinMethods(

@@ -7,22 +7,18 @@ from dataclasses import replace
 from exdbsql.engine.query.ir.expressions import Column, Compare, Expr
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, provided_rels, used_rels
 from exdbsql.engine.query.ir.volatility import differs_per_call
-from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.engine.query.rules.common import Statistics, for_each_node
 from exdbsql.engine.query.rules.costing.estimates import covers_unique_key
 from exdbsql.schema.types.sql_types import BOOLEAN
 
 
-def apply(plan: Plan, statistics: Statistics) -> Plan:
+@for_each_node
+def apply(node: Plan, statistics: Statistics) -> Plan:
     """Find the keys of every join."""
-
-    def change(node: Plan) -> Plan:
-        if not isinstance(node, Join) or node.left_keys:
-            return node
-        joined = with_keys(node)
-        return replace(joined, right_unique=_is_unique(joined, statistics))
-
-    changed: Plan = map_plans(plan, change)
-    return changed
+    if not isinstance(node, Join) or node.left_keys:
+        return node
+    joined = with_keys(node)
+    return replace(joined, right_unique=_is_unique(joined, statistics))
 
 
 def with_keys(join: Join) -> Join:
@@ -30,17 +26,10 @@ def with_keys(join: Join) -> Join:
     left_rels, right_rels = provided_rels(join.left), provided_rels(join.right)
     if used_rels(join.right) & left_rels:
         return join
-    left_keys: list[Expr] = []
-    right_keys: list[Expr] = []
-    rest: list[Expr] = []
-    for condition in join.conditions:
-        sides = split_equality(condition, left_rels, right_rels)
-        if sides is None:
-            rest.append(condition)
-        else:
-            left_keys.append(sides[0])
-            right_keys.append(sides[1])
-    return replace(join, conditions=tuple(rest), left_keys=tuple(left_keys), right_keys=tuple(right_keys))
+    sides = [split_equality(condition, left_rels, right_rels) for condition in join.conditions]
+    rest = tuple(condition for condition, pair in zip(join.conditions, sides, strict=True) if pair is None)
+    keys = [pair for pair in sides if pair is not None]
+    return replace(join, conditions=rest, left_keys=tuple(a for a, _ in keys), right_keys=tuple(b for _, b in keys))
 
 
 def split_equality(condition: Expr, left: frozenset[int], right: frozenset[int]) -> tuple[Expr, Expr] | None:

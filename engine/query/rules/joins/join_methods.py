@@ -14,7 +14,8 @@ from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import Plan, Scan, provided_rels, used_rels, walk
-from exdbsql.engine.query.rules.access.access_paths import Path, best_path, paths
+from exdbsql.engine.query.rules.access.access_paths import best_path, paths
+from exdbsql.engine.query.rules.access.index_paths import Path
 from exdbsql.engine.query.rules.common import Rule, Statistics
 from exdbsql.engine.query.rules.conditions.equal_constants import fixed_side
 from exdbsql.engine.query.rules.costing import unit_costs

@@ -16,7 +16,8 @@ from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Column, Compare, Expr, conjuncts
 from exdbsql.engine.query.ir.plan import Join, Plan, provided_rels, used_rels, walk
 from exdbsql.engine.query.ir.volatility import may_move
-from exdbsql.engine.query.rules.access.access_paths import Path, paths
+from exdbsql.engine.query.rules.access.access_paths import paths
+from exdbsql.engine.query.rules.access.index_paths import Path
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 
 

@@ -7,22 +7,18 @@ from dataclasses import replace
 from functools import partial
 
 from exdbsql.engine.query.ir.plan import Limit, LimitWithTies, Plan, Project, leading_scan
-from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.engine.query.rules.common import Statistics, for_each_node
 from exdbsql.engine.query.rules.costing.estimates import rows_wanted
 from exdbsql.engine.query.rules.ordering.ordered_input import OrderedInput
 from exdbsql.engine.query.rules.ordering.sort_keys import Demand
 
 
-def apply(plan: Plan, statistics: Statistics) -> Plan:
+@for_each_node
+def apply(node: Plan, statistics: Statistics) -> Plan:
     """Order the input of each LIMIT."""
-
-    def change(node: Plan) -> Plan:
-        if not isinstance(node, (Limit, LimitWithTies)) or node.limit is None:
-            return node
-        if isinstance(node.child, Project) and leading_scan(node.child.child):
-            return node
-        found = OrderedInput(statistics).rows(node.child, (), Demand(partial(rows_wanted, node, statistics)))
-        return replace(node, child=found.plan) if found else node
-
-    changed: Plan = map_plans(plan, change)
-    return changed
+    if not isinstance(node, (Limit, LimitWithTies)) or node.limit is None:
+        return node
+    if isinstance(node.child, Project) and leading_scan(node.child.child):
+        return node
+    found = OrderedInput(statistics).rows(node.child, (), Demand(partial(rows_wanted, node, statistics)))
+    return replace(node, child=found.plan) if found else node

@@ -10,7 +10,7 @@ from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Column, Const, IsNull, ScalarSubquery
 from exdbsql.engine.query.ir.plan import AggregateCall, OutputColumn, Plan
 from exdbsql.engine.query.ir.volatility import has_effects
-from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.engine.query.rules.common import Statistics, for_each_node
 from exdbsql.engine.query.rules.conditions import pushdown
 from exdbsql.engine.query.rules.ordering.ordered_input import OrderedInput
 from exdbsql.engine.query.rules.ordering.sort_keys import Demand, Equalities
@@ -19,25 +19,21 @@ from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN
 _DESCENDS: Final = {"min": False, "max": True, "bool_and": False, "bool_or": True}
 
 
-def apply(plan: Plan, statistics: Statistics) -> Plan:
+@for_each_node
+def apply(node: Plan, statistics: Statistics) -> Plan:
     """Replace such aggregates by one subquery for each call."""
-
-    def change(node: Plan) -> Plan:
-        if not isinstance(node, p.Aggregate) or node.keys or not (node.scalar and node.calls):
+    if not isinstance(node, p.Aggregate) or node.keys or not (node.scalar and node.calls):
+        return node
+    allows_effects = isinstance(node.child, p.Scan) and not p.used_rels(node)
+    if not all(map(_is_extreme, node.calls)) or (not allows_effects and has_effects(node)):
+        return node
+    values = []
+    for call in node.calls:
+        if (first := _first_value(node.child, call, statistics)) is None:
             return node
-        allows_effects = isinstance(node.child, p.Scan) and not p.used_rels(node)
-        if not all(map(_is_extreme, node.calls)) or (not allows_effects and has_effects(node)):
-            return node
-        values = []
-        for call in node.calls:
-            if (first := _first_value(node.child, call, statistics)) is None:
-                return node
-            values.append(ScalarSubquery(call.type, True, first))
-        columns = tuple(OutputColumn(call.name, call.type, True) for call in node.calls)
-        return p.Derived(node.rel, p.Project(p.OneRow(), tuple(values), columns, len(values)), "extremes", len(values))
-
-    changed: Plan = map_plans(plan, change)
-    return changed
+        values.append(ScalarSubquery(call.type, True, first))
+    columns = tuple(OutputColumn(call.name, call.type, True) for call in node.calls)
+    return p.Derived(node.rel, p.Project(p.OneRow(), tuple(values), columns, len(values)), "extremes", len(values))
 
 
 def _is_extreme(call: AggregateCall) -> bool:

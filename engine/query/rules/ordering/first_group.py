@@ -23,5 +23,4 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
         found = OrderedInput(statistics).rows(expr.plan, (), Demand(1.0))
         return replace(expr, plan=found.plan) if found else None
 
-    changed: Plan = rewrite(plan, change)
-    return changed
+    return rewrite(plan, change)

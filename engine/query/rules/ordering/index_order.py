@@ -19,5 +19,4 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
         found = OrderedInput(statistics).rows(node, (), Demand(None))
         return found.plan if found else node
 
-    changed: Plan = map_plans(plan, change)
-    return changed
+    return map_plans(plan, change)

@@ -16,15 +16,9 @@ from typing import Final, NamedTuple
 
 from exdbsql.engine.query.ir.expressions import Column, Expr, InSubquery, IsNull, null
 from exdbsql.engine.query.ir.plan import KeyTest, RangeAccess, Scan, SortKey, holds_plan, used_rels, walk
-from exdbsql.engine.query.rules.access.access_paths import (
-    SOME_ROWS,
-    OrderedPath,
-    Path,
-    best_path,
-    counted,
-    ordered_path,
-)
+from exdbsql.engine.query.rules.access.access_paths import OrderedPath, best_path, counted, ordered_path
 from exdbsql.engine.query.rules.access.index_conditions import list_length
+from exdbsql.engine.query.rules.access.index_paths import SOME_ROWS, Path
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.costing import unit_costs
 from exdbsql.engine.query.rules.indexes.candidate_indexes import candidate_indexes, distinct_values

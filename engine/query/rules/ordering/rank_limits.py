@@ -10,7 +10,7 @@ from typing import Final
 from exdbsql.engine.query.ir.expressions import Column, Compare, Expr
 from exdbsql.engine.query.ir.plan import Derived, Filter, Plan, Project, Window, holds_plan, used_rels
 from exdbsql.engine.query.ir.volatility import gives_the_same, has_effects, needs_guard
-from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.engine.query.rules.common import Statistics, for_each_node
 from exdbsql.engine.query.rules.ordering.ordered_input import OrderedInput
 from exdbsql.engine.query.rules.ordering.sort_keys import Demand
 from exdbsql.engine.query.rules.ordering.window_order import rising_rank
@@ -19,18 +19,14 @@ from exdbsql.schema.types.sql_types import BOOLEAN
 _UNKNOWN_BOUND: Final = 100.0
 
 
-def apply(plan: Plan, statistics: Statistics) -> Plan:
+@for_each_node
+def apply(node: Plan, statistics: Statistics) -> Plan:
     """Give the windows under such filters a run condition."""
-
-    def change(node: Plan) -> Plan:
-        if isinstance(node, Filter):
-            for column, bound in _upper_bounds(node.conditions):
-                if (child := _bounded(node.child, column, bound, statistics)) and not has_effects(node.child):
-                    return replace(node, child=child)
-        return node
-
-    changed: Plan = map_plans(plan, change)
-    return changed
+    if isinstance(node, Filter):
+        for column, bound in _upper_bounds(node.conditions):
+            if (child := _bounded(node.child, column, bound, statistics)) and not has_effects(node.child):
+                return replace(node, child=child)
+    return node
 
 
 def _upper_bounds(conditions: tuple[Expr, ...]) -> Iterator[tuple[Expr, Expr]]:

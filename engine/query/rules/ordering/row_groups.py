@@ -7,20 +7,16 @@ from dataclasses import replace
 
 from exdbsql.engine.query.ir.plan import Aggregate, Plan, leading_scan, used_rels
 from exdbsql.engine.query.ir.volatility import gives_the_same
-from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.engine.query.rules.common import Statistics, for_each_node
 from exdbsql.engine.query.rules.costing.estimates import covers_unique_key
 
 
-def apply(plan: Plan, statistics: Statistics) -> Plan:
+@for_each_node
+def apply(node: Plan, statistics: Statistics) -> Plan:
     """Set `Aggregate.per_row`."""
-
-    def change(node: Plan) -> Plan:
-        if not isinstance(node, Aggregate) or not node.keys or (scan := leading_scan(node.child)) is None:
-            return node
-        if not node.presorted and (scan is node.child or len(used_rels(node.keys)) > 1):
-            return node
-        is_unique = covers_unique_key(scan, [key for key in node.keys if not key.nullable], statistics)
-        return replace(node, per_row=True) if is_unique and gives_the_same(node) else node
-
-    changed: Plan = map_plans(plan, change)
-    return changed
+    if not isinstance(node, Aggregate) or not node.keys or (scan := leading_scan(node.child)) is None:
+        return node
+    if not node.presorted and (scan is node.child or len(used_rels(node.keys)) > 1):
+        return node
+    is_unique = covers_unique_key(scan, [key for key in node.keys if not key.nullable], statistics)
+    return replace(node, per_row=True) if is_unique and gives_the_same(node) else node

@@ -3,16 +3,12 @@
 from dataclasses import replace
 
 from exdbsql.engine.query.ir.plan import Cut, Limit, Plan, Project
-from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.engine.query.rules.common import Statistics, for_each_node
 
 
-def apply(plan: Plan, statistics: Statistics) -> Plan:
+@for_each_node
+def apply(node: Plan, statistics: Statistics) -> Plan:
     """Merge each Cut into the projection below it."""
-    changed: Plan = map_plans(plan, _without_cut)
-    return changed
-
-
-def _without_cut(node: Plan) -> Plan:
     match node:
         case Cut(child=Limit(child=Project() as project) as limit):
             return replace(limit, child=_narrowed(project, node.visible))

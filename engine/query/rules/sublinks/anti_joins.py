@@ -21,8 +21,7 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Rewrite the WHERE clause of every query."""
     if not any(type(node) is Join and node.kind == "left" for node in walk(plan)) or not may_move(plan):
         return plan
-    changed: Plan = map_plans(plan, lambda node: _changed(node, statistics))
-    return changed
+    return map_plans(plan, lambda node: _changed(node, statistics))
 
 
 def _changed(node: Plan, statistics: Statistics) -> Plan:

@@ -19,8 +19,7 @@ from exdbsql.schema.types.sql_types import BOOLEAN
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Rewrite every such EXISTS, the innermost first."""
-    changed: Plan = rewrite(plan, _changed)
-    return changed
+    return rewrite(plan, _changed)
 
 
 def _changed(expr: Expr) -> Expr | None:

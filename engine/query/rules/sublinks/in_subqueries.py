@@ -10,21 +10,17 @@ from dataclasses import replace
 from exdbsql.engine.query.ir.expressions import Compare, Exists, Expr, InSubquery, Not
 from exdbsql.engine.query.ir.plan import Aggregate, Distinct, Filter, Plan, Project, used_rels
 from exdbsql.engine.query.ir.volatility import may_move, needs_guard
-from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.engine.query.rules.common import Statistics, for_each_node
 from exdbsql.engine.query.rules.sublinks.correlation import map_tests
 from exdbsql.schema.types.sql_types import BOOLEAN
 
 
-def apply(plan: Plan, statistics: Statistics) -> Plan:
+@for_each_node
+def apply(node: Plan, statistics: Statistics) -> Plan:
     """Rewrite the conditions of every filter."""
-
-    def change(node: Plan) -> Plan:
-        if not isinstance(node, Filter) or (conditions := map_tests(node.conditions, _as_exists)) is node.conditions:
-            return node
-        return replace(node, conditions=conditions)
-
-    changed: Plan = map_plans(plan, change)
-    return changed
+    if not isinstance(node, Filter) or (conditions := map_tests(node.conditions, _as_exists)) is node.conditions:
+        return node
+    return replace(node, conditions=conditions)
 
 
 def _as_exists(test: Expr) -> Expr:

@@ -26,8 +26,6 @@ from exdbsql.engine.query.rules.common import Statistics, map_plans
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Put a projection above each top-N sort whose outputs have such a subquery."""
-    if not any(isinstance(node, Sort) for node in walk(plan)):
-        return plan
     unused_rels = _unused_rels(plan)
 
     def change(node: Plan) -> Plan:
@@ -39,8 +37,7 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
                     return _postponed(node, sort, project, late, next(unused_rels))
         return node
 
-    changed: Plan = map_plans(plan, change)
-    return changed
+    return map_plans(plan, change)
 
 
 def _unused_rels(plan: Plan) -> Iterator[int]:

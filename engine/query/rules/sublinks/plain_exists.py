@@ -15,8 +15,7 @@ from exdbsql.schema.types.sql_types import BOOLEAN
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Rewrite every such EXISTS."""
-    changed: Plan = rewrite(plan, _changed)
-    return changed
+    return rewrite(plan, _changed)
 
 
 def _changed(expr: Expr) -> Expr | None:

@@ -39,8 +39,7 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
             return pushdown.push(node, [one for test in node.conditions for one in _implied(test, node, statistics)])
         return _with_drivers(node, statistics) if isinstance(node, Scan) and holds_plan(node.filters) else node
 
-    changed: Plan = rewrite(map_plans(plan, change), _saved)
-    return changed
+    return rewrite(map_plans(plan, change), _saved)
 
 
 def _saved(expr: Expr) -> Expr | None:

@@ -54,8 +54,7 @@ def _with_decided_drivers(scan: p.Scan) -> Plan:
     def decided(expr: Expr) -> Expr | None:
         return replace(expr, unplanned=None) if isinstance(expr, InSubquery) and expr in lists else None
 
-    changed: Plan = p.rewrite(scan, decided) if lists else scan
-    return changed
+    return p.rewrite(scan, decided) if lists else scan
 
 
 def _mapped(node: Any, change: Callable[[str, Any], Any]) -> Any:

@@ -37,7 +37,7 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
     walk,
 )
-from exdbsql.engine.query.ir.statements import STATEMENT_FIELDS, Delete, Merge, Update, as_tuple
+from exdbsql.engine.query.ir.statements import STATEMENT_FIELDS, Delete, Merge, Update, as_tuple, map_children
 from exdbsql.engine.query.ir.volatility import called_routines, may_move, needs_guard
 from exdbsql.engine.query.rules.common import Part, Statistics, map_part
 from exdbsql.engine.query.rules.conditions.guarantees import without_conditions_on
@@ -215,8 +215,6 @@ def _substituted(value: Any, outputs: _Outputs) -> Any:
 
     if not outputs:
         return value
-    if type(value) is tuple:
-        return tuple(_substituted(item, outputs) for item in value)
-    if names := STATEMENT_FIELDS.get(type(value)):
-        return replace(value, **{name: _substituted(getattr(value, name), outputs) for name in names})
+    if type(value) is tuple or type(value) in STATEMENT_FIELDS:
+        return map_children(value, lambda one: _substituted(one, outputs))
     return rewrite(value, output)

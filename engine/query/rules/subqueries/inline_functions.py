@@ -104,8 +104,7 @@ def _body(call: RoutineCall, args: tuple[Expr, ...], outer: StatementContext) ->
     outer.next_rel, outer.next_cte = context.next_rel, context.next_cte
     outer.tables.update(context.tables)
     outer.requirements += context.requirements
-    body: Plan = rewrite(query, lambda expr: args[variables.uses[expr.slot].key] if type(expr) is Param else None)
-    return body
+    return rewrite(query, lambda expr: args[variables.uses[expr.slot].key] if type(expr) is Param else None)
 
 
 def _as_result(query: Plan, result: SqlType, context: StatementContext) -> Plan | None:

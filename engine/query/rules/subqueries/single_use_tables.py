@@ -76,5 +76,4 @@ def _renumbered(plan: Plan, new_rel: Callable[[], int]) -> Plan:
     def relation(node: Plan) -> Plan:
         return replace(node, rel=numbers[node.rel]) if isinstance(node, RELATIONS) else node
 
-    copy: Plan = map_plans(rewrite(plan, column), relation)
-    return copy
+    return map_plans(rewrite(plan, column), relation)
