@@ -70,7 +70,7 @@ class ExpressionBinder(ABC):
     def typed(self, node: syntax.Expression, default: SqlType = TEXT) -> Expr:
         """An expression that has the type `default` if it has none of its own."""
         expr = self.bind(node)
-        return operators.resolved(self.context, node, expr, default) if expr.type is None else expr
+        return operators.typed(self.context, node, expr, default)
 
     def query(self, node: syntax.Query) -> Plan:
         """The plan of a subquery of this clause."""

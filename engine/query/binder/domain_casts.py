@@ -3,7 +3,7 @@
 from functools import partial
 from typing import Any
 
-from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr
+from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, slots
 from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.query.semantics.collation_derivation import with_implicit_collation
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
@@ -33,7 +33,7 @@ def _checked(dictionary: Dictionary, domain: Domain, value: Expr) -> Expr:
             Const(TEXT, False, check.name),
             rewrite(condition, lambda e: operand if isinstance(e, Column) else None),
         ]
-    template = f"in_domain({domain.forbids_null}, {', '.join(f'{{{i}}}' for i in range(len(args)))})"
+    template = f"in_domain({domain.forbids_null}, {slots(len(args))})"
     names = (("in_domain", _in_domain),)
     return Call(value.type, value.nullable, "domain", template, tuple(args), strict=False, names=names)
 

@@ -45,6 +45,7 @@ from exdbsql.engine.query.ir.expressions import (
     Logical,
     Not,
     ScalarSubquery,
+    combined,
     null,
 )
 from exdbsql.engine.query.ir.plan import used_rels
@@ -123,7 +124,7 @@ class NodeBinder(ExpressionBinder):
         if node.name in datetimes.CLOCKS:
             return datetimes.clock(self, node)
         if node.name in ("user", "current_user", "current_role", "session_user"):
-            return role_functions.user(self, node)
+            return role_functions.SESSION_USER if node.name == "session_user" else role_functions.CURRENT_USER
         raise self.context.unsupported(node, node.name.upper())
 
     def misplaced(self, node: syntax.Expression) -> Expr:
@@ -191,15 +192,14 @@ class NodeBinder(ExpressionBinder):
         for lowest, highest in bounds:
             above = operators.comparison(self.context, node, ">=", arg, lowest)
             below = operators.comparison(self.context, node, "<=", arg, highest)
-            parts.append(Logical(BOOLEAN, above.nullable or below.nullable, "and", (above, below)))
-        return parts[0] if len(parts) == 1 else Logical(BOOLEAN, any(p.nullable for p in parts), "or", tuple(parts))
+            parts.append(combined("and", (above, below)))
+        return combined("or", parts)
 
     def in_(self, node: syntax.InList | syntax.InQuery) -> Expr:
-        match node:
-            case syntax.InList():
-                found = self.in_list(node)
-            case _:
-                found = quantifiers.in_query(self, node, node.operand, node.query)
+        if isinstance(node, syntax.InList):
+            found = self.in_list(node)
+        else:
+            found = quantifiers.in_query(self, node, node.operand, node.query)
         return Not(BOOLEAN, found.nullable, found) if node.negated else found
 
     def in_list(self, node: syntax.InList) -> Expr:
@@ -270,7 +270,7 @@ class NodeBinder(ExpressionBinder):
         groups = [fixed] if len(fixed) > 1 else []
         groups += [(item,) for item in items if len(fixed) < 2 or not used_rels(item).isdisjoint(own)]
         tests = tuple(InList(BOOLEAN, any(e.nullable for e in (arg, *group)), arg, group) for group in groups)
-        return tests[0] if len(tests) == 1 else Logical(BOOLEAN, any(e.nullable for e in tests), "or", tests)
+        return combined("or", tests)
 
     def subquery(self, node: syntax.Subquery) -> Expr:
         plan = self.query(node.query)

@@ -56,7 +56,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.parse import parse_statement
-from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
+from exdbsql.schema.types.sql_types import BOOLEAN
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.identity import identical
 from exdbsql.schema.values.session_zone import in_utc
@@ -136,7 +136,7 @@ def _bind_text(table: Table, text: str, dictionary: Dictionary) -> tuple[Stateme
     node = selected(parsed)
     expr = rewrite(row_binder(context, "an index", row).bind(node), preset_option)
     expr = padded_definition(context, collate_definition(dictionary, expr, table, REL, is_key=True), is_key=True)
-    return context, operators.resolved(context, node, expr, TEXT) if expr.type is None else expr
+    return context, operators.typed(context, node, expr)
 
 
 class Matcher:

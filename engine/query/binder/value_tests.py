@@ -18,6 +18,7 @@ from exdbsql.engine.query.ir.expressions import (
     IsTruth,
     Logical,
     Not,
+    slots,
 )
 from exdbsql.engine.query.ir.plan import used_rels
 from exdbsql.schema.threads.preemption import yielding
@@ -120,7 +121,7 @@ def implication(given: ValueTest, wanted: ValueTest) -> Expr:
 def _collected(test: ValueTest) -> Expr:
     if test.is_array:
         return Call(TEXT, test.values[0].nullable, "values", "{0}.flat()", test.values)
-    template = f"[{', '.join(f'{{{at}}}' for at in range(len(test.values)))}]"
+    template = f"[{slots(len(test.values))}]"
     return Call(TEXT, False, "values", template, test.values, strict=False)
 
 

@@ -12,7 +12,7 @@ from typing import Any, Final
 from exdbsql.engine.query.functions.registry import REGISTRY, Cast, CastContext, folder_of
 from exdbsql.engine.query.functions.relative_dates import relative_date
 from exdbsql.engine.query.functions.standard_casts import NUMBER_LADDER
-from exdbsql.engine.query.ir.expressions import Call, Const, Expr
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr, slots
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import (
@@ -269,7 +269,7 @@ def shape_of(t: SqlType) -> Shape:
 
 def record_call(t: SqlType, fields: Sequence[Expr]) -> Expr:
     """A row of type `t`, from fields that have its types."""
-    template = f"make_record({', '.join(f'{{{i}}}' for i in range(len(fields)))})"
+    template = f"make_record({slots(len(fields))})"
     return Call(t, False, "record", template, tuple(fields), strict=False, names=(("make_record", shape_of(t)),))
 
 

@@ -8,6 +8,7 @@ A type of None means *unknown*: a string literal, NULL or parameter whose contex
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import field
 from typing import TYPE_CHECKING, Any, Final, Literal
 
@@ -306,6 +307,19 @@ def slots(count: int) -> str:
     return ", ".join([f"{{{at}}}" for at in range(count)])
 
 
+def python_call(
+    function: Any, result: SqlType | None, nullable: bool, name: str, *args: Expr, strict: bool = True
+) -> Call:
+    """A `Call` that passes its arguments to a Python function. Generated code knows that by its own name."""
+    called = function.__name__
+    return Call(result, nullable, name, f"{called}({slots(len(args))})", args, strict, names=((called, function),))
+
+
+def combined(op: str, parts: Sequence[Expr]) -> Expr:
+    """AND or OR of one or more parts."""
+    return parts[0] if len(parts) == 1 else Logical(BOOLEAN, any(p.nullable for p in parts), op, tuple(parts))
+
+
 def null(type_: SqlType | None = None) -> Const:
     """NULL, of a type or of none yet."""
     return Const(type_, True, None)
@@ -318,11 +332,7 @@ def true() -> Const:
 
 def conjunction(parts: list[Expr]) -> Expr | None:
     """AND of all parts; None of none."""
-    if not parts:
-        return None
-    if len(parts) == 1:
-        return parts[0]
-    return Logical(BOOLEAN, any(p.nullable for p in parts), "and", tuple(parts))
+    return combined("and", parts) if parts else None
 
 
 def conjuncts(condition: Expr | None) -> list[Expr]:

@@ -6,7 +6,7 @@ The rules are those of PostgreSQL's manual, section 10.5. They differ from `comm
 from collections.abc import Sequence
 
 from exdbsql.engine.query.functions.conversions import first_string_type
-from exdbsql.engine.query.ir.expressions import Call, Expr
+from exdbsql.engine.query.ir.expressions import Expr, python_call
 from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -36,17 +36,8 @@ def array_of_elements(context: StatementContext, node: syntax.Expression, elemen
     unified, target = unify_alternatives(context, node, elements, "ARRAY")
     if target is None:
         unified, target = [operators.resolved(context, node, e, TEXT) for e in unified], TEXT
-    slots = ", ".join(f"{{{i}}}" for i in range(len(unified)))
-    name = "array_of"
-    return Call(
-        array_of(element_type(target, [one.type for one in elements])),
-        False,
-        "array",
-        f"{name}({slots})",
-        tuple(unified),
-        strict=False,
-        names=((name, arrays.array_of),),
-    )
+    kind = array_of(element_type(target, [one.type for one in elements]))
+    return python_call(arrays.array_of, kind, False, "array", *unified, strict=False)
 
 
 def element_type(common: SqlType, types: list[SqlType | None]) -> SqlType:

@@ -37,8 +37,7 @@ def key_call(function: KeyFunction, arg: e.Expr, rule: str | None) -> e.Expr:
     name, kind = function.__name__, arg.type
     if function is collation_key and is_nondeterministic(rule) and arg.known_type.is_text:
         arg, kind = without_padding(arg) if arg.known_type.name == "character" and not _is_trimmed(arg) else arg, TEXT
-    args = arg, e.Const(TEXT, False, rule)
-    return e.Call(kind, arg.nullable, name, f"{name}({{0}}, {{1}})", args, names=((name, function),))
+    return e.python_call(function, kind, arg.nullable, name, arg, e.Const(TEXT, False, rule))
 
 
 def _is_trimmed(arg: e.Expr) -> bool:

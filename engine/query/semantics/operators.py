@@ -1,6 +1,6 @@
 """Operand and result types of arithmetic, comparison, concatenation and casts."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from exdbsql.engine.query.functions.array_functions import FOR_VECTORS, from_zero
@@ -275,9 +275,9 @@ def unify(
     return [coerced(context, node, e, target) for e in exprs], target
 
 
-def null_of(t: SqlType) -> Const:
-    """NULL of a type."""
-    return Const(t, True, None)
+def typed(context: StatementContext, node: syntax.Node | None, expr: Expr, default: SqlType = TEXT) -> Expr:
+    """`expr`, which gets the type `default` if it has none of its own."""
+    return resolved(context, node, expr, default) if expr.type is None else expr
 
 
 def coerced(context: StatementContext, node: syntax.Node | None, expr: Expr, target: SqlType) -> Expr:
@@ -369,6 +369,12 @@ def concatenation(context: StatementContext, node: syntax.Node, left: Expr, righ
     has_literal = any(isinstance(e, Const) or (isinstance(e, Param) and e.slot < len(context.literals)) for e in texts)
     template = "({0} + {1})" if has_literal else "concatenated({0}, {1})"
     return Call(TEXT, any(e.nullable for e in texts), "||", template, texts)
+
+
+def restated_pattern(restate: Callable[..., str], args: tuple[Expr, ...]) -> Expr:
+    """A pattern and its optional escape character, as the operand of an operator that takes no such character."""
+    nullable, template = any(arg.nullable for arg in args), f"restate({slots(len(args))})"
+    return Call(TEXT, nullable, restate.__name__, template, args, names=(("restate", restate),))
 
 
 def _text_and_other(left: Expr, right: Expr) -> bool:

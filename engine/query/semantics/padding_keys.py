@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.functions.conversions import without_padding
 from exdbsql.engine.query.ir import plan as p
-from exdbsql.engine.query.ir.expressions import Call, Column, Expr
+from exdbsql.engine.query.ir.expressions import Call, Column, Expr, python_call
 from exdbsql.engine.query.ir.statements import map_children
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -97,8 +97,7 @@ def _mixed(plan: p.Plan) -> list[int]:
 
 
 def _call(function: Callable[[Any], Any], arg: Expr) -> Expr:
-    name = function.__name__
-    return Call(arg.type, arg.nullable, name, f"{name}({{0}})", (arg,), names=((name, function),))
+    return python_call(function, arg.type, arg.nullable, function.__name__, arg)
 
 
 def _key(arg: Expr) -> Expr:

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import cached_property
 from itertools import takewhile
 from typing import Any, NamedTuple
 
-from exdbsql.engine.query.binder.changes.jsonb_assignment import assign_member
 from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.definitions import bound_default
 from exdbsql.engine.query.binder.queries.select_list import expanded
-from exdbsql.engine.query.binder.scalars import keyed_subscripts, records, rows, structures
-from exdbsql.engine.query.ir.expressions import Call, Const, Expr, null
+from exdbsql.engine.query.binder.scalars import records, rows, structures
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr, null, python_call
 from exdbsql.engine.query.library.array_blocks import assigned_block, assigned_cell
 from exdbsql.engine.query.library.array_values import assigned_element, assigned_slice, element_at
+from exdbsql.engine.query.library.jsonb_subscripts import assigned_member
 from exdbsql.engine.query.library.record_values import with_field
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -25,7 +25,7 @@ from exdbsql.schema.model.table import Column as TableColumn
 from exdbsql.schema.model.table import Identity, Table
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.composite_types import Composite
-from exdbsql.schema.types.sql_types import INTEGER, TEXT, SqlType
+from exdbsql.schema.types.sql_types import INTEGER, JSONB, TEXT, SqlType
 
 
 class Value(NamedTuple):
@@ -208,8 +208,9 @@ def _assigned(
         raise context.error(node, "cannot set an array element to DEFAULT", sqlstate.FEATURE_NOT_SUPPORTED)
     if not path or column.type.name == "jsonb":
         new = operators.assigned(context, node, value.expr, column.type, column.name)
-        return assign_member(binder, old, indexes, new) if path else new
-    if keyed := keyed_subscripts.bind(binder, old, indexes, value.expr):
+        keys = [_jsonb_key(binder, index) for index in indexes]
+        return _assignment(assigned_member, JSONB, False, old, new, *keys) if path else new
+    if keyed := structures.by_key(binder, old, indexes, value.expr):
         return keyed
     index = indexes[0]
     if column.type.element is None:
@@ -219,13 +220,11 @@ def _assigned(
         return _assigned_in_dimensions(binder, column, indexes, old, value.expr)
     if index.is_slice:
         new = operators.assigned(context, node, value.expr, column.type, column.name)
-        template, args = "assigned_slice({0}, {1}, {2}, {3})", (old, *structures.slice_bounds(binder, index), new)
-        return Call(column.type, True, "assignment", template, args, False, names=(("assigned_slice", assigned_slice),))
+        return _assignment(assigned_slice, column.type, True, old, *structures.slice_bounds(binder, index), new)
     assert index.upper is not None
     at = operators.assigned(context, index, binder.bind(index.upper), INTEGER, "array subscript")
     new = operators.assigned(context, node, value.expr, column.type.element, column.name)
-    template, names = "assigned_element({0}, {1}, {2})", (("assigned_element", assigned_element),)
-    return Call(column.type, False, "assignment", template, (old, at, new), strict=False, names=names)
+    return _assignment(assigned_element, column.type, False, old, at, new)
 
 
 def _assigned_below_field(
@@ -260,8 +259,7 @@ def _element(binder: ExpressionBinder, array: Expr, indexes: Sequence[Any]) -> E
         message = f"cannot assign to a field of a subscripted value of type {array.type}"
         raise binder.context.error(indexes[0], message, sqlstate.DATATYPE_MISMATCH)
     args = (array, *(structures.slice_bounds(binder, index)[1] for index in indexes))
-    template = f"element_at({', '.join(f'{{{i}}}' for i in range(len(args)))})"
-    return Call(kind, True, "subscript", template, args, strict=False, names=(("element_at", element_at),))
+    return python_call(element_at, kind, True, "subscript", *args, strict=False)
 
 
 def _assigned_in_dimensions(
@@ -275,5 +273,18 @@ def _assigned_in_dimensions(
     for index in indexes:
         low, high = structures.slice_bounds(binder, index)
         args += (low if index.is_slice else Const(INTEGER, False, 1), high) if is_block else (high,)
-    template = f"{function.__name__}({', '.join(f'{{{i}}}' for i in range(len(args)))})"
-    return Call(column.type, True, "assignment", template, tuple(args), False, names=((function.__name__, function),))
+    return _assignment(function, column.type, True, *args)
+
+
+def _assignment(function: Callable[..., Any], result: SqlType, nullable: bool, *args: Expr) -> Expr:
+    return python_call(function, result, nullable, "assignment", *args, strict=False)
+
+
+def _jsonb_key(binder: ExpressionBinder, subscript: syntax.Index) -> Expr:
+    context = binder.context
+    if subscript.is_slice or subscript.upper is None:
+        raise context.error(subscript, "jsonb subscript does not support slices", sqlstate.DATATYPE_MISMATCH)
+    key = binder.typed(subscript.upper)
+    if not (key.known_type.is_text or key.known_type.is_integer):
+        raise context.error(subscript, "a jsonb subscript must be text or an integer", sqlstate.DATATYPE_MISMATCH)
+    return key

@@ -307,7 +307,7 @@ class ChangeBinder:
         del context.made["merge action"]
         if not outputs:
             raise context.error(node.returning[0], "RETURNING must have at least one column", sqlstate.SYNTAX_ERROR)
-        exprs = [o.expr if o.expr.type else operators.resolved(context, o.node, o.expr, TEXT) for o in outputs]
+        exprs = [operators.typed(context, o.node, o.expr) for o in outputs]
         columns = (
             OutputColumn(o.name, expr.type, expr.nullable, o.origin) for o, expr in zip(outputs, exprs, strict=True)
         )

@@ -30,7 +30,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
+from exdbsql.schema.types.sql_types import BOOLEAN
 from exdbsql.schema.values.session_zone import in_utc
 from exdbsql.schema.versioning.overrides import bind_stored
 
@@ -129,9 +129,7 @@ class TargetViews:
         row = replace(below, alias=alias_of(layer.item), names=renamed(inner, below.names, layer.item.alias))
         binder = row_binder(inner, "SELECT", row)
         columns = [
-            Visible(
-                one.name, None, 0, one.expr if one.expr.type else operators.resolved(inner, one.node, one.expr, TEXT)
-            )
+            Visible(one.name, None, 0, operators.typed(inner, one.node, one.expr))
             for one in bind_targets(binder, query.targets)
         ]
         condition = None if query.where is None else binder.condition(query.where)

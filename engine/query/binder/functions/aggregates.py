@@ -145,7 +145,7 @@ def _arguments(inner: ExpressionBinder, node: syntax.Call, name: str) -> list[Ex
         return [value, inner.typed(node.args[1], BYTEA if value.type == BYTEA else TEXT)]
     default = BOOLEAN if name in ("bool_and", "bool_or") else TEXT
     args = [(part, records.argument(inner, part, name)) for part in node.args]
-    return [operators.resolved(inner.context, part, arg, default) if arg.type is None else arg for part, arg in args]
+    return [operators.typed(inner.context, part, arg, default) for part, arg in args]
 
 
 def _check_distinct(context: StatementContext, node: syntax.Call, args: list[Expr], order: Sequence[SortKey]) -> None:

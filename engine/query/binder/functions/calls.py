@@ -79,7 +79,9 @@ def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
         return routine_calls.function(binder, node, match)
     if node.name in WINDOW_FUNCTIONS:
         raise context.error(node, f"window function {node.name} requires an OVER clause", sqlstate.WRONG_OBJECT_TYPE)
-    require_plain(binder, node)
+    if _has_clauses(node) and node.name not in FORMS and node.name not in REGISTRY.functions:
+        binder.overloads(node, node.name)  # An unknown name is reported first.
+    _refuse_clauses(context, node)
     form = None if _is_user_defined(context, node) else FORMS.get(node.name)
     if node.is_variadic and (form is None or node.name not in _VARIADIC_FORMS):
         return variadic.call(binder, node)
@@ -194,13 +196,6 @@ def is_aggregate(context: StatementContext, node: syntax.Call) -> bool:
     return is_registered or name in context.aggregates or (node.is_within_group and name in WINDOW_FUNCTIONS)
 
 
-def require_plain(binder: ExpressionBinder, node: syntax.Call) -> None:
-    """Reject the clauses that only an aggregate takes."""
-    if _has_clauses(node):
-        require_function(binder, node)
-        _refuse_clauses(binder.context, node)
-
-
 def _has_clauses(node: syntax.Call) -> bool:
     return bool(node.is_star or node.is_distinct or node.order or node.filter is not None)
 
@@ -216,12 +211,6 @@ def _refuse_clauses(context: StatementContext, node: syntax.Call) -> None:
         clause = "WITHIN GROUP" if node.is_within_group else "ORDER BY" if node.order else "FILTER"
     message = f"{clause} specified, but {node.name} is not an aggregate function"
     raise context.error(node, message, sqlstate.WRONG_OBJECT_TYPE)
-
-
-def require_function(binder: ExpressionBinder, node: syntax.Call) -> None:
-    """Raise 42883 unless a scalar function has the call's name."""
-    if node.name not in FORMS and node.name not in REGISTRY.functions:
-        binder.overloads(node, node.name)
 
 
 def _is_cast(context: StatementContext, node: syntax.Call) -> bool:
@@ -252,12 +241,9 @@ def _has_literal_of_type(context: StatementContext, node: syntax.Call) -> bool:
 def _as_cast(node: syntax.Call) -> syntax.Cast:
     parts = tuple(filter(None, (node.schema, node.name)))
     is_built_in = not unreserved_folder(node.name) and node.name in TYPES.by_short_name and node.name != "char"
-    text = node.name if is_built_in else ".".join(map(_quoted, parts))
+    quoted = ('"char"' if part == "char" else quote_name(part) for part in parts)
+    text = node.name if is_built_in else ".".join(quoted)
     return syntax.Cast(node.start, node.args[0], syntax.TypeName(node.start, text, parts, (), False))
-
-
-def _quoted(name: str) -> str:
-    return '"char"' if name == "char" else quote_name(name)
 
 
 def _is_user_defined(context: StatementContext, node: syntax.Call) -> bool:

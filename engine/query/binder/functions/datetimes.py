@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.functions.conversions import apply_modifiers, convert
-from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
+from exdbsql.engine.query.ir.expressions import Clock, Const, Expr, python_call
 from exdbsql.engine.query.library.datetime_values import age_today
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
@@ -72,9 +72,8 @@ def _age(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     args = _moments(binder, node)
     if len(args) != 1 or args[0].type not in (None, TIMESTAMP, TIMESTAMPTZ):
         return binder.call(node, "age", args)
-    arg = args[0] if args[0].type is not None else operators.resolved(binder.context, node, args[0], TIMESTAMPTZ)
-    names = (("age_today", age_today),)
-    return Call(INTERVAL, arg.nullable, "age", "age_today({0}, {1})", (Clock(TIMESTAMPTZ, False), arg), names=names)
+    arg = operators.typed(binder.context, node, args[0], TIMESTAMPTZ)
+    return python_call(age_today, INTERVAL, arg.nullable, "age", Clock(TIMESTAMPTZ, False), arg)
 
 
 def _overlaps(binder: ExpressionBinder, node: syntax.Call) -> Expr:
@@ -84,8 +83,7 @@ def _overlaps(binder: ExpressionBinder, node: syntax.Call) -> Expr:
         raise operators.no_function(context, node, "overlaps", ends)
     for i in (1, 3):
         if (kind := ends[i].type) is not None and kind.name == INTERVAL.name:
-            if ends[i - 1].type is None:
-                ends[i - 1] = operators.resolved(context, node, ends[i - 1], TIMESTAMPTZ)
+            ends[i - 1] = operators.typed(context, node, ends[i - 1], TIMESTAMPTZ)
             ends[i] = operators.arithmetic(context, node, "+", ends[i - 1], ends[i])
     unified, target = operators.unify(context, node, ends, "OVERLAPS")
     if target is None or target == DATE:

@@ -7,7 +7,7 @@ from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.functions import variadic
 from exdbsql.engine.query.binder.system import catalog_functions as catalog
 from exdbsql.engine.query.binder.system.hash_partitions import satisfies_hash_partition
-from exdbsql.engine.query.ir.expressions import Call, Const, Expr
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr, python_call, slots
 from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
@@ -21,7 +21,6 @@ from exdbsql.schema.types.sql_types import (
     INTEGER,
     REGTYPE,
     TEXT,
-    SqlType,
     array_of,
 )
 from exdbsql.schema.values.array import Array
@@ -76,9 +75,8 @@ def concat(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     name = node.name
     if len(args) <= (name == "concat_ws"):
         raise binder.context.error(node, f"function {name} needs more arguments", sqlstate.UNDEFINED_FUNCTION)
-    slots = ", ".join(f"{{{i}}}" for i in range(len(args)))
     nullable = name == "concat_ws" and args[0].nullable
-    return Call(TEXT, nullable, name, f"{name}({slots})", tuple(args), strict=False)
+    return Call(TEXT, nullable, name, f"{name}({slots(len(args))})", tuple(args), strict=False)
 
 
 def count_nulls(binder: ExpressionBinder, node: syntax.Call) -> Expr:
@@ -101,24 +99,17 @@ def enum_function(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     if kind is None or kind.labels is None or len(args) != (1 if name != "enum_range" or len(args) < 2 else 2):
         raise operators.no_function(binder.context, node, name, args)
     values = [EnumValue(label, i) for i, label in enumerate(kind.labels)]
-    if name == "enum_range":
-        if len(args) == 1:
-            return Const(array_of(kind), False, Array.of_elements(tuple(values)))
-        return _enum_range(binder, node, kind, args, values)
-    return Const(kind, False, values[0] if name == "enum_first" else values[-1])
-
-
-def _enum_range(
-    binder: ExpressionBinder, node: syntax.Expression, kind: SqlType, args: list[Expr], values: list[EnumValue]
-) -> Expr:
+    if name != "enum_range":
+        return Const(kind, False, values[0] if name == "enum_first" else values[-1])
+    if len(args) == 1:
+        return Const(array_of(kind), False, Array.of_elements(tuple(values)))
     low, high = (operators.implicit(binder.context, node, a, kind, "argument of enum_range") for a in args)
 
-    def between(first: EnumValue | None, last: EnumValue | None) -> Array:
+    def enum_between(first: EnumValue | None, last: EnumValue | None) -> Array:
         chosen = [v for v in values if (first is None or v >= first) and (last is None or v <= last)]
         return Array.of_elements(tuple(chosen))
 
-    names = (("enum_between", between),)
-    return Call(array_of(kind), False, "enum_range", "enum_between({0}, {1})", (low, high), strict=False, names=names)
+    return python_call(enum_between, array_of(kind), False, name, low, high, strict=False)
 
 
 def only_in_from(binder: ExpressionBinder, node: syntax.Call) -> Expr:

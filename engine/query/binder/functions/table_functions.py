@@ -17,7 +17,7 @@ from exdbsql.engine.query.semantics.set_returning import Columns, SetCalls
 from exdbsql.schema import sqlstate
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import BIGINT, JSON, JSONB, TEXT, SqlType, record_of
+from exdbsql.schema.types.sql_types import BIGINT, JSON, JSONB, SqlType, record_of
 from exdbsql.schema.values.record import Shape
 from exdbsql.schema.versioning.overrides import overridable
 
@@ -97,7 +97,7 @@ class FunctionsInFrom:
             is_table = isinstance(node, syntax.Call) and node.json is not None
             function = _Function(name, sets.calls[0], sets.columns, len(sets.columns) == 1 and not is_table)
         else:
-            expr = operators.resolved(self.context, node, expr, TEXT) if expr.type is None else expr
+            expr = operators.typed(self.context, node, expr)
             call = Call(expr.type, False, name, "[({0},)]", (expr,), strict=False)
             function = _Function(name, call, (OutputColumn(name, expr.type, expr.nullable),), is_scalar=True)
         if routine is not None:

@@ -5,7 +5,7 @@ from dataclasses import replace
 from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.functions.signatures import resolve
-from exdbsql.engine.query.ir.expressions import Call, Expr
+from exdbsql.engine.query.ir.expressions import Call, Expr, null
 from exdbsql.engine.query.library.array_values import elements_of
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
@@ -33,7 +33,7 @@ def call(binder: ExpressionBinder, node: syntax.Call) -> Expr:
         items = convert(items, array_of(wanted))
     if "json" in name and element is not None and element.name == "json":
         raise binder.context.unsupported(node, "VARIADIC of an array of json")
-    made = operators.call_of(binder.context, node, found, [*args, operators.null_of(wanted or TEXT)])
+    made = operators.call_of(binder.context, node, found, [*args, null(wanted or TEXT)])
     slots = [f"{{{i}}}" for i in range(len(args))]
     spread = f"*elements_of({{{len(args)}}})"
     every = ", ".join([*slots, spread])

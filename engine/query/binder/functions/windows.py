@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import field, replace
+from functools import partial
 from typing import Final
 
 from exdbsql.engine.query.binder.clause import ExpressionBinder
@@ -38,7 +39,6 @@ from exdbsql.schema.types.sql_types import (
     INTEGER,
     INTERVAL,
     NUMERIC,
-    TEXT,
     TIME,
     TIMESTAMP,
     SqlType,
@@ -118,19 +118,17 @@ class WindowCalls:
             raise operators.no_function(self.context, node, name, args)
         if name in _RANKS:
             return WindowCall(name, (), _RANKS[name], spec)
+        integer = partial(operators.implicit, self.context, node, target=INTEGER, what="argument")
         if name == "ntile":
-            return WindowCall(name, (self._integer(node, args[0]),), INTEGER, spec)
-        value = args[0] if args[0].type is not None else operators.resolved(self.context, node, args[0], TEXT)
-        rest = [self._integer(node, a) for a in args[1:2]]
+            return WindowCall(name, (integer(args[0]),), INTEGER, spec)
+        value = operators.typed(self.context, node, args[0])
+        rest = [integer(a) for a in args[1:2]]
         result: SqlType = value.known_type.unconstrained
         if len(args) == 3:
             unified, target = unify_alternatives(self.context, node, [value, args[2]], name)
             value, rest = unified[0], [*rest, unified[1]]
             result = target or result
         return WindowCall(name, (value, *rest), result, spec)
-
-    def _integer(self, node: syntax.Node, arg: Expr) -> Expr:
-        return operators.implicit(self.context, node, arg, INTEGER, "argument")
 
     # the window
 
@@ -171,30 +169,23 @@ class WindowCalls:
         mode = node.unit
         if mode == "groups" and not order:
             raise self.context.error(node, "GROUPS mode requires an ORDER BY clause", sqlstate.WINDOWING_ERROR)
-        sides: list[tuple[str, bool, Expr | None]] = []
-        for bound in (node.first, node.last):
-            offset = None if bound.offset is None else inner.bind(bound.offset)
-            kind = "current" if bound.kind == "current row" else "unbounded" if offset is None else "offset"
-            sides.append((kind, bound.kind == "preceding", offset))
-        self._check_bounds(node, sides)
-        has_distance = mode == "range" and any(kind == "offset" for kind, _, _ in sides)
-        converted = self._range_order(node, order) if has_distance else order
-        bounds = [
-            FrameBound(kind, before, self.frame_offset(node, mode, offset, order) if offset is not None else None)
-            for kind, before, offset in sides
-        ]
-        return converted, WindowFrame(mode, bounds[0], bounds[1], node.exclude or "no others")
+        start, end = _bound(inner, node.first), _bound(inner, node.last)
+        self._check_bounds(node, start, end)
+        converted = self._range_order(node, order) if mode == "range" and (start.offset or end.offset) else order
+        start, end = (
+            replace(one, offset=one.offset and self.frame_offset(node, mode, one.offset, order)) for one in (start, end)
+        )
+        return converted, WindowFrame(mode, start, end, node.exclude or "no others")
 
-    def _check_bounds(self, node: syntax.Node, sides: list[tuple[str, bool, Expr | None]]) -> None:
-        (start, start_before, _), (end, end_before, _) = sides
+    def _check_bounds(self, node: syntax.Node, start: FrameBound, end: FrameBound) -> None:
         problem = None
-        if start == "unbounded" and not start_before:
+        if start.kind == "unbounded" and not start.before:
             problem = "frame start cannot be UNBOUNDED FOLLOWING"
-        elif end == "unbounded" and end_before:
+        elif end.kind == "unbounded" and end.before:
             problem = "frame end cannot be UNBOUNDED PRECEDING"
-        elif start == "current" and end == "offset" and end_before:
+        elif start.kind == "current" and end.before:
             problem = "frame starting from current row cannot have preceding rows"
-        elif start == "offset" and not start_before and (end == "current" or (end == "offset" and end_before)):
+        elif start.kind == "offset" and not start.before and (end.kind == "current" or end.before):
             problem = "frame starting from following row cannot have preceding rows"
         if problem is not None:
             raise self.context.error(node, problem, sqlstate.WINDOWING_ERROR)
@@ -232,6 +223,12 @@ class WindowCalls:
             unified, _ = operators.unify(self.context, node, [offset, Const(wanted, True, None)], "RANGE")
             return unified[0]
         return operators.implicit(self.context, node, offset, wanted, "RANGE offset")
+
+
+def _bound(binder: ExpressionBinder, node: syntax.FrameBound) -> FrameBound:
+    offset = None if node.offset is None else binder.bind(node.offset)
+    kind = "current" if node.kind == "current row" else "unbounded" if offset is None else "offset"
+    return FrameBound(kind, node.kind == "preceding", offset)
 
 
 def _significant(order: tuple[SortKey, ...], frame: WindowFrame | None) -> tuple[SortKey, ...]:

@@ -20,7 +20,6 @@ from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.engine.query.semantics.set_returning import SetCalls
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import TEXT
 from exdbsql.schema.versioning.overrides import overridable
 
 
@@ -73,8 +72,7 @@ class GroupKeys:
         expr = self.checked_key(item, self._binder.bind(item) if at is None else outputs[at].expr)
         if at is None or not self.has_sets:
             at = next((i for i, output in enumerate(outputs) if output.expr == expr), None)
-        if expr.type is None:
-            expr = operators.resolved(self.context, item, expr, TEXT)
+        expr = operators.typed(self.context, item, expr)
         place = self._places.setdefault(expr if at is None else at, len(self._places))
         if place == len(self.grouping.keys):
             self.grouping.keys.append(operators.sortable(self.context, item, expr))

@@ -12,14 +12,12 @@ from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Column, Const, Expr, Param
 from exdbsql.engine.query.ir.plan import Derived, OrderColumn, OutputColumn, Plan, Project, output_columns, rewrite
 from exdbsql.engine.query.ir.volatility import differs_per_call
-from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.ordering_operators import check_ordering_operator, image_of, sorts_by_image
 from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
-from exdbsql.schema.types.sql_types import TEXT
 
 
 class OrderBinder:
@@ -95,9 +93,7 @@ class OrderBinder:
             place = named_output(self.context, node, outputs, clause)
         if place is not None:
             return place
-        expr = binder.bind(node)
-        if expr.type is None:
-            expr = operators.resolved(self.context, node, expr, TEXT)
+        expr = binder.typed(node)
         for i, output in enumerate(outputs):
             if output.expr == expr or self._is_same_call(output.expr, expr):
                 return i

@@ -16,7 +16,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Literal
 
 from exdbsql.engine.query.binder.queries.locking_clauses import locked_tables
-from exdbsql.engine.query.ir.expressions import Case, Const, Expr, Logical, conjuncts, true
+from exdbsql.engine.query.ir.expressions import Case, Const, Expr, combined, conjuncts, true
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, used_rels
 from exdbsql.engine.query.ir.statements import Change, Insert, Merge, WriteCheck, events_of
 from exdbsql.engine.query.semantics.scope import Scope, Source, SystemColumns, table_source
@@ -150,9 +150,9 @@ class _Policies:
 
     def _any(self, texts: tuple[str, ...], row: Source) -> Expr:
         parts = tuple(self._bound(text, row) for text in texts)
-        if len(parts) < 2:
-            return parts[0] if parts else Const(BOOLEAN, False, False)
-        return true() if true() in parts else Logical(BOOLEAN, any(part.nullable for part in parts), "or", parts)
+        if not parts:
+            return Const(BOOLEAN, False, False)
+        return true() if true() in parts else combined("or", parts)
 
     def _bound(self, text: str, row: Source) -> Expr:
         outer, name, tree = self._queries.context, self._table.name, parse_expression(text)

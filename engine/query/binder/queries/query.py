@@ -141,7 +141,7 @@ class QueryBinder:
             all(c.type for c in columns) or literal_lists.may_be_text(self.context, listed, node)
         ):
             return Values(tuple(tuple(row) for row in rows), tuple(columns))
-        rows = [[operators.resolved(self.context, node, e, TEXT) if e.type is None else e for e in r] for r in rows]
+        rows = [[operators.typed(self.context, node, e) for e in r] for r in rows]
         columns = [replace(c, type=c.type or TEXT) for c in columns]
         return literal_lists.rows(self.context, listed, rows, tuple(columns), range(width))
 

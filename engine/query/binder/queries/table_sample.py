@@ -1,12 +1,13 @@
 """Binds TABLESAMPLE as a filter of the scan. There are no pages, so SYSTEM chooses single rows as BERNOULLI does."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 from exdbsql.engine.query.binder.clause import SubqueryBinder
 from exdbsql.engine.query.binder.expressions import NodeBinder
 from exdbsql.engine.query.binder.system.system_columns import key_of
-from exdbsql.engine.query.ir.expressions import Call, Expr, ScalarSubquery
+from exdbsql.engine.query.ir.expressions import Call, Expr, ScalarSubquery, python_call
 from exdbsql.engine.query.ir.plan import Filter, OneRow, OutputColumn, Plan, Project
 from exdbsql.engine.query.library.sampling import is_sampled, sample_fraction, sample_seed
 from exdbsql.engine.query.semantics import operators
@@ -39,9 +40,7 @@ def sampled(queries: SubqueryBinder, scope: Scope, scan: Plan, node: syntax.Tabl
 
 
 def _call(result: SqlType, function: Callable[..., Any], *args: Expr, volatility: str = "immutable") -> Call:
-    name = function.__name__
-    template = f"{name}({', '.join(f'{{{i}}}' for i in range(len(args)))})"
-    return Call(result, False, name, template, args, strict=False, names=((name, function),), volatility=volatility)
+    return replace(python_call(function, result, False, function.__name__, *args, strict=False), volatility=volatility)
 
 
 def _once(value: Call) -> Expr:

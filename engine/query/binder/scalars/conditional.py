@@ -7,7 +7,7 @@ from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.routines.user_operators import built_in_only
 from exdbsql.engine.query.functions.conversions import comparison_types, convert, promoted, retyped
-from exdbsql.engine.query.ir.expressions import Call, Case, Coalesce, Compare, Expr, null
+from exdbsql.engine.query.ir.expressions import Call, Case, Coalesce, Compare, Expr, null, slots
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.alternatives import unify_alternatives
 from exdbsql.engine.query.semantics.context import OPERAND
@@ -119,8 +119,7 @@ def extreme(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """GREATEST and LEAST."""
     name = node.name
     args, target = _unified(binder, node, [binder.bind(a) for a in node.args], name.upper())
-    slots = ", ".join(f"{{{i}}}" for i in range(len(args)))
-    return Call(target, all(a.nullable for a in args), name, f"{name}({slots})", tuple(args), strict=False)
+    return Call(target, all(a.nullable for a in args), name, f"{name}({slots(len(args))})", tuple(args), strict=False)
 
 
 FORMS: Final[dict[str, Callable[[Any, Any], Expr]]] = {

@@ -39,10 +39,8 @@ def infix(binder: ExpressionBinder, node: syntax.Operator) -> Expr:
         left, right = binder.bind(node.left), binder.bind(node.right)
         if own := user_operators.applied(binder, node, left, right):
             return own
-        sides = left, right
-        return operators.comparison(
-            binder.context, node, comparison, *(operand(binder.context, node, side) for side in sides)
-        )
+        left, right = operand(binder.context, node, left), operand(binder.context, node, right)
+        return operators.comparison(binder.context, node, comparison, left, right)
     chain = [node]
     while isinstance(below := chain[-1].left, syntax.Operator) and below.op not in operators.COMPARISONS:
         chain.append(below)

@@ -95,7 +95,7 @@ def _of_query(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Q
             (arg,), plan = comparable_with_query(context, node, op, left, plan)
             return Quantified(BOOLEAN, True, op, arg, plan, node.is_all)
     else:
-        left = [_left(binder, node)] if op is None else rows.values(binder, node.left, None)
+        left = [_left(binder, node)] if op is None else rows.values(binder, node.left)
     return row_by_row(binder, node, left, plan)
 
 
@@ -106,9 +106,7 @@ def row_by_row(
     context, op = binder.context, None if is_user_defined else operators.COMPARISONS.get(node.op)
     plan, rel = settle(context, plan), context.new_rel()
     right: list[Expr] = [Column(c.type, c.nullable, rel, i, c.name) for i, c in enumerate(output_columns(plan))]
-    if len(left) != len(right):
-        message = f"subquery has too {'many' if len(right) > len(left) else 'few'} columns"
-        raise context.error(node, message, sqlstate.SYNTAX_ERROR)
+    rows.check_subquery_width(binder, node, len(right), len(left))
     test = _applied(binder, node, left[0], right[0]) if op is None else rows.compared(binder, node, op, left, right)
     if has_effects(plan) and not used_rels(plan):  # The tests may run many times, but the subquery runs once.
         table = context.new_cte()
@@ -174,15 +172,9 @@ def in_query(
     """``operand IN (query)``."""
     plan = binder.query(query)
     columns = output_columns(plan)
-    values = (
-        rows.values(binder, operand, None)
-        if isinstance(operand, syntax.Row) and any(map(_is_star, operand.fields))
-        else None
-    )
     nodes = operand.fields if isinstance(operand, syntax.Row) else [operand]
-    if len(values or nodes) != len(columns):
-        many = "many" if len(columns) > len(values or nodes) else "few"
-        raise binder.context.error(node, f"subquery has too {many} columns", sqlstate.SYNTAX_ERROR)
+    values = rows.values(binder, operand) if rows.is_row(operand) and any(map(_is_star, nodes)) else None
+    rows.check_subquery_width(binder, node, len(columns), len(values or nodes))
     skip: set[int] = set()
     if values is None:
         strangers = [stranger(binder.context, part, c.type or TEXT) for part, c in zip(nodes, columns, strict=True)]

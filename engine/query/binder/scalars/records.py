@@ -27,7 +27,7 @@ from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, SqlType, reco
 
 def of_fields(context: StatementContext, fields: Sequence[Expr], names: Sequence[str] | None = None) -> Expr:
     """A row of bound fields. Their default names are f1, f2 and so on."""
-    args = tuple(operators.resolved(context, None, field, TEXT) if field.type is None else field for field in fields)
+    args = tuple(operators.typed(context, None, field) for field in fields)
     attributes = tuple((f"f{i + 1}" if names is None else names[i], arg.known_type) for i, arg in enumerate(args))
     return record_call(record_of(attributes), args)
 

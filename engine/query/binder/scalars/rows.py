@@ -18,6 +18,7 @@ from exdbsql.engine.query.ir.expressions import (
     Not,
     RowSubquery,
     ScalarSubquery,
+    combined,
     conjunction,
     true,
 )
@@ -47,7 +48,7 @@ def has_fields(binder: ExpressionBinder, node: syntax.Expression) -> bool:
     return is_row(node) or whole_rows.source_of(binder, node) is not None
 
 
-def values(binder: ExpressionBinder, node: syntax.Expression, width: int | None) -> list[Expr]:
+def values(binder: ExpressionBinder, node: syntax.Expression, width: int | None = None) -> list[Expr]:
     """The bound values of a row, or of the one row of a subquery."""
     if isinstance(node, syntax.Row):
         return records.constructor_fields(binder, node)
@@ -68,9 +69,8 @@ def _of_subquery(
     binder: ExpressionBinder, node: syntax.Expression, plan: Plan, width: int | None, assignment: int | None = None
 ) -> list[Expr]:
     columns = output_columns(plan)
-    if width is not None and len(columns) != width:
-        many = "many" if len(columns) > width else "few"
-        raise binder.context.error(node, f"subquery has too {many} columns", sqlstate.SYNTAX_ERROR)
+    if width is not None:
+        check_subquery_width(binder, node, len(columns), width)
     row = RowSubquery(TEXT, True, plan, assignment)
     return [Call(c.type or TEXT, True, c.name, f"{{0}}[{i}]", (row,)) for i, c in enumerate(columns)]
 
@@ -80,10 +80,8 @@ def comparison(binder: ExpressionBinder, node: syntax.Operator, op: str) -> Expr
     sides = [_side(binder, side) for side in (node.left, node.right)]
     left, right = sides
     if isinstance(left, list) and isinstance(right, list):
-        is_subquery = isinstance(node.right, syntax.Subquery)
-        if is_subquery and len(left) != len(right):
-            message = f"subquery has too {'many' if len(right) > len(left) else 'few'} columns"
-            raise binder.context.error(node.right, message, sqlstate.SYNTAX_ERROR)
+        if isinstance(node.right, syntax.Subquery):
+            check_subquery_width(binder, node.right, len(right), len(left))
         has_whole_row = any(whole_rows.source_of(binder, side) for side in (node.left, node.right))
         if not has_whole_row:
             check_widths(binder, node, left, right)
@@ -100,7 +98,7 @@ def between(binder: ExpressionBinder, node: syntax.Between) -> Expr | None:
     def inside(low: syntax.Expression, high: syntax.Expression) -> Expr:
         above = comparison(binder, syntax.Operator(node.start, ">=", node.operand, low), ">=")
         below = comparison(binder, syntax.Operator(node.start, "<=", node.operand, high), "<=")
-        return Logical(BOOLEAN, above.nullable or below.nullable, "and", (above, below))
+        return combined("and", (above, below))
 
     test = inside(node.low, node.high)
     if node.symmetric:
@@ -129,7 +127,7 @@ def compared_as_records(
 def _side(binder: ExpressionBinder, node: syntax.Expression) -> list[Expr] | Expr:
     """The fields of an operand, or its value if the syntax shows no fields."""
     if not isinstance(node, syntax.Subquery):
-        return values(binder, node, None) if has_fields(binder, node) else binder.bind(node)
+        return values(binder, node) if has_fields(binder, node) else binder.bind(node)
     plan = binder.query(node.query)
     types = [column.type for column in output_columns(plan)]
     if len(types) == 1 and types[0] is not None and types[0].is_record:
@@ -150,12 +148,18 @@ def _as_records(
         if isinstance(side, list):
             wanted = None if isinstance(other, list) or other.type is None else other.type.attributes
             for i, (field, (_, kind)) in enumerate(zip(side, wanted or (), strict=False)):
-                side[i] = operators.resolved(context, operand, field, kind) if field.type is None else field
+                side[i] = operators.typed(context, operand, field, kind)
             source = whole_rows.source_of(binder, operand)
             present = None if source is None else whole_rows.is_present(binder, operand, source)
             side = records.only_if(present, records.of_fields(context, side))
         made.append(side)
     return operators.comparable(context, node, op, *made)
+
+
+def check_subquery_width(binder: ExpressionBinder, node: syntax.Node, width: int, wanted: int) -> None:
+    if width != wanted:
+        message = f"subquery has too {'many' if width > wanted else 'few'} columns"
+        raise binder.context.error(node, message, sqlstate.SYNTAX_ERROR)
 
 
 def check_widths(binder: ExpressionBinder, node: syntax.Expression, left: list[Expr], right: list[Expr]) -> None:
@@ -167,7 +171,7 @@ def check_widths(binder: ExpressionBinder, node: syntax.Expression, left: list[E
 
 def in_list(binder: ExpressionBinder, node: syntax.InList) -> Expr:
     """``row IN (row, ...)``: the row on the left is bound, and evaluated, once."""
-    left = values(binder, node.operand, None)
+    left = values(binder, node.operand)
     items = [(item, values(binder, item, len(left))) for item in node.items]
     for item, right in items:
         check_widths(binder, item, left, right)
@@ -181,8 +185,7 @@ def in_list(binder: ExpressionBinder, node: syntax.InList) -> Expr:
             return found
 
     def any_equal(row: list[Expr]) -> Expr:
-        equal = [compared(binder, item, "==", row, right) for item, right in items]
-        return equal[0] if len(equal) == 1 else Logical(BOOLEAN, any(e.nullable for e in equal), "or", tuple(equal))
+        return combined("or", [compared(binder, item, "==", row, right) for item, right in items])
 
     return all_evaluated_once(left, any_equal) if len(items) > 1 and not must_be_repeated(*left) else any_equal(left)
 
@@ -202,8 +205,8 @@ def compared(binder: ExpressionBinder, node: syntax.Expression, op: str, left: l
     for a, b in zip(left[-2::-1], right[-2::-1], strict=True):
         beyond = operators.comparison(binder.context, node, strict, a, b)
         same = operators.comparison(binder.context, node, "==", a, b)
-        rest = Logical(BOOLEAN, same.nullable or result.nullable, "and", (same, result))
-        result = Logical(BOOLEAN, beyond.nullable or rest.nullable, "or", (beyond, rest))
+        rest = combined("and", (same, result))
+        result = combined("or", (beyond, rest))
     if len(left) == 1:
         return result
     implied = operators.comparison(binder.context, node, f"{strict}=", left[0], right[0])  # an index can use it
@@ -224,22 +227,16 @@ def _compared_once(
 
 def is_null(binder: ExpressionBinder, node: syntax.IsNull) -> Expr:
     """``row IS [NOT] NULL``: whether all of its values are, or are not."""
-    tests: list[Expr] = []
-    for arg in values(binder, node.operand, None):
-        arg = operators.resolved(binder.context, node, arg, TEXT) if arg.type is None else arg
-        tests.append(IsNull(BOOLEAN, False, arg, node.negated))
-    return conjunction(tests) or true()
+    fields = [operators.typed(binder.context, node, arg) for arg in values(binder, node.operand)]
+    return conjunction([IsNull(BOOLEAN, False, field, node.negated) for field in fields]) or true()
 
 
 def distinct_from(binder: ExpressionBinder, node: syntax.IsDistinct) -> Expr:
     """``row IS [NOT] DISTINCT FROM row``."""
     if not (is_row(node.left) and is_row(node.right)):
-        sides = [
-            values(binder, one, None) if has_fields(binder, one) else binder.bind(one)
-            for one in (node.left, node.right)
-        ]
+        sides = [values(binder, e) if has_fields(binder, e) else binder.bind(e) for e in (node.left, node.right)]
         return IsDistinct(BOOLEAN, False, *_as_records(binder, node, "=", sides), node.negated)
-    left, right = values(binder, node.left, None), values(binder, node.right, None)
+    left, right = values(binder, node.left), values(binder, node.right)
     if len(left) != len(right):
         raise binder.context.error(node, "unequal number of entries in row expressions", sqlstate.SYNTAX_ERROR)
     same: list[Expr] = []

@@ -5,9 +5,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from exdbsql.engine.query.binder.clause import ExpressionBinder
-from exdbsql.engine.query.binder.scalars import keyed_subscripts
 from exdbsql.engine.query.functions.conversions import convert
-from exdbsql.engine.query.ir.expressions import Call, Const, Expr, ScalarSubquery
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr, ScalarSubquery, python_call
 from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.library.json_texts import is_json as text_is_json
 from exdbsql.engine.query.library.jsonb_reading import jsonb_path
@@ -24,6 +23,7 @@ from exdbsql.schema.types.sql_types import (
     JSONB,
     NAME,
     TEXT,
+    SqlType,
     array_of,
 )
 
@@ -63,7 +63,7 @@ def subscript(binder: ExpressionBinder, node: syntax.Subscript) -> Expr:
         if has_slice:
             raise binder.context.error(node, "jsonb subscript does not support slices", sqlstate.DATATYPE_MISMATCH)
         return _member(binder, arg, positions)
-    if keyed := keyed_subscripts.bind(binder, arg, node.indexes):
+    if keyed := by_key(binder, arg, node.indexes):
         return keyed
     if arg.type == NAME and len(positions) == 1 and not has_slice:
         return Call(CHAR, True, "subscript", "{0}[{1}:][:1]", (arg, _index(binder, positions[0], arg)))
@@ -75,11 +75,7 @@ def subscript(binder: ExpressionBinder, node: syntax.Subscript) -> Expr:
         )
     if not has_slice:
         indexes = [_index(binder, position, arg) for position in positions]
-        slots = ", ".join(f"{{{i}}}" for i in range(len(indexes) + 1))
-        names = (("element_at", arrays.element_at),)
-        return Call(
-            arg.type.element, True, "subscript", f"element_at({slots})", (arg, *indexes), strict=False, names=names
-        )
+        return python_call(arrays.element_at, arg.type.element, True, "subscript", arg, *indexes, strict=False)
     return _slice(binder, arg, node.indexes)
 
 
@@ -111,11 +107,9 @@ def slice_bounds(binder: ExpressionBinder, index: syntax.Index) -> tuple[Expr, E
 
 def _index(binder: ExpressionBinder, node: syntax.Expression, of: Expr | None = None) -> Expr:
     index = operators.assigned(binder.context, node, binder.bind(node), INTEGER, "array subscript")
-    return (
-        Call(INTEGER, index.nullable, "subscript", "({0} + 1)", (index,))
-        if of is not None and is_vector(of.type)
-        else index
-    )
+    if of is None or not is_vector(of.type):
+        return index
+    return Call(INTEGER, index.nullable, "subscript", "({0} + 1)", (index,))
 
 
 def _member(binder: ExpressionBinder, arg: Expr, keys: Sequence[syntax.Expression]) -> Expr:
@@ -148,3 +142,21 @@ def is_json(binder: ExpressionBinder, node: syntax.IsJson) -> Expr:
     call = f"text_is_json({{0}}, {node.kind.upper()!r}, {node.unique_keys})"
     names = (("text_is_json", text_is_json),)
     return Call(BOOLEAN, arg.nullable, "IS JSON", f"(not {call})" if node.negated else call, (arg,), names=names)
+
+
+def by_key(
+    binder: ExpressionBinder, value: Expr, indexes: Sequence[syntax.Index], new: Expr | None = None
+) -> Expr | None:
+    """The element at a key, or the value after `new` is assigned to it. None if the type has no `Subscripts`."""
+    definition = None if value.type is None else value.type.definition
+    if definition is None or definition.subscripts is None:
+        return None
+    context, index, (get, assign, *types) = binder.context, indexes[0], definition.subscripts
+    key_type, element = map(SqlType, types)
+    if len(indexes) > 1 or index.is_slice or index.upper is None:
+        raise context.error(index, f"{definition.name} allows only one subscript", sqlstate.FEATURE_NOT_SUPPORTED)
+    key = operators.assigned(context, index, binder.bind(index.upper), key_type, "subscript")
+    if new is None:
+        return Call(element, True, "subscript", "get({0}, {1})", (value, key), names=(("get", get),))
+    args = value, key, operators.assigned(context, index, new, element, "element")
+    return Call(value.type, True, "assignment", "assign({0}, {1}, {2})", args, False, names=(("assign", assign),))

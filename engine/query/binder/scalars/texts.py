@@ -58,9 +58,7 @@ def _registered_match(context: StatementContext, node: syntax.Node, name: str, o
     found = extension_operators.overload(op, (subject.type, TEXT if restate else pattern.type))
     if found is not None and restate is not None:
         args = tuple(text_argument(context, node, arg, name) for arg in (pattern, *escape))
-        template = "restate({0}, {1})" if escape else "restate({0})"
-        nullable = any(arg.nullable for arg in args)
-        pattern = Call(TEXT, nullable, restate.__name__, template, args, names=(("restate", restate),))
+        pattern = operators.restated_pattern(restate, args)
     return None if found is None else operators.call_of(context, node, found, (subject, pattern))
 
 

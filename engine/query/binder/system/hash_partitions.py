@@ -6,7 +6,7 @@ from typing import Any
 
 from exdbsql.engine.partitions.bounds import bounds_of
 from exdbsql.engine.query.binder.clause import ExpressionBinder
-from exdbsql.engine.query.ir.expressions import Call, Expr
+from exdbsql.engine.query.ir.expressions import Call, Expr, slots
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
@@ -22,8 +22,6 @@ _invalid = partial(DataError, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
 def satisfies_hash_partition(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """The call. Its parent is looked up at run time."""
     context = binder.context
-    if node.is_variadic:
-        raise context.unsupported(node, "VARIADIC in satisfies_hash_partition")
     if len(node.args) < 4:
         raise operators.no_function(context, node, node.name, list(map(binder.bind, node.args)))
     note_names(ALL_NAMES)
@@ -33,7 +31,7 @@ def satisfies_hash_partition(binder: ExpressionBinder, node: syntax.Call) -> Exp
     ]
     key = list(map(binder.typed, node.args[3:]))
     test = partial(_satisfies, cache(partial(_hasher, context.dictionary, [one.known_type for one in key])))
-    template = f"satisfies({', '.join(f'{{{at}}}' for at in range(len(node.args)))})"
+    template = f"satisfies({slots(len(node.args))})"
     return Call(BOOLEAN, False, node.name, template, (*fixed, *key), strict=False, names=(("satisfies", test),))
 
 

@@ -2,10 +2,9 @@
 
 from typing import Final
 
-from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.lookups import Lookups
-from exdbsql.engine.query.ir.expressions import Call, Expr
+from exdbsql.engine.query.ir.expressions import Call
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.declarations import (
     stored_system_relation,
@@ -17,11 +16,10 @@ from exdbsql.schema.model.access import ON_COLUMNS, PRIVILEGES, PUBLIC, SYSTEM_C
 from exdbsql.schema.model.object_errors import undefined_relation
 from exdbsql.schema.model.oids import NAMESPACES
 from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import NAME
 
 CURRENT_USER: Final = Call(NAME, False, "current_user", "txn.given_values.current_user", ())
-_SESSION_USER: Final = Call(NAME, False, "session_user", "txn.given_values.session_user", ())
+SESSION_USER: Final = Call(NAME, False, "session_user", "txn.given_values.session_user", ())
 
 INQUIRIES: Final = {
     f"has_{kind}_privilege": kind
@@ -31,11 +29,6 @@ INQUIRIES: Final = {
     "has_column_privilege": "column",
     "has_any_column_privilege": "column",
 }
-
-
-def user(binder: ExpressionBinder, node: syntax.ValueKeyword) -> Expr:
-    """Bind ``current_user``, one of its synonyms, or ``session_user``."""
-    return _SESSION_USER if node.name == "session_user" else CURRENT_USER
 
 
 def role_name(access: Access, oid: int) -> str:

@@ -15,7 +15,7 @@ from typing import Final
 
 from exdbsql.engine.query.binder.system.partition_columns import needs_leaves, partitioned_scan
 from exdbsql.engine.query.catalog.readers import MEASURED
-from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr
+from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, python_call, slots
 from exdbsql.engine.query.ir.plan import Scan
 from exdbsql.engine.query.library.row_versions import (
     hashed_place,
@@ -90,10 +90,7 @@ def resolve(scope: Scope, node: syntax.ColumnRef) -> Expr:
     key = key_of(source)
     if not key:
         raise context.unsupported(node, "ctid in an INSERT into a table without a primary key")
-    template = f"row_identifier({', '.join(f'{{{i}}}' for i in range(len(key)))})"
-    return Call(
-        TID, any(part.nullable for part in key), name, template, key, names=(("row_identifier", row_identifier),)
-    )
+    return python_call(row_identifier, TID, any(part.nullable for part in key), name, *key)
 
 
 def _of_catalog(context: StatementContext, source: Source, node: syntax.ColumnRef) -> Expr:
@@ -115,7 +112,7 @@ def _version(context: StatementContext, source: Source, system: SystemColumns) -
     values = map(source.implicit_column, range(len(source.names)))
     row_id = Const(BIGINT, True, None) if system.row_id is None else key_of(source)[0]
     args: tuple[Expr, ...] = (system.is_written or Const(BOOLEAN, False, False), row_id, *values)
-    template = f"row_version(txn, table, {', '.join(f'{{{i}}}' for i in range(len(args)))})"
+    template = f"row_version(txn, table, {slots(len(args))})"
     if source.optional:
         template, args = f"(None if {{{len(args)}}} is None else {template})", (*args, key_of(source)[0])
     function = partial(version_in_leaf, context.dictionary) if source.table.partition_key else row_version

@@ -22,6 +22,7 @@ from exdbsql.engine.query.ir.expressions import (
     RowSubquery,
     ScalarSubquery,
     conjuncts,
+    slots,
 )
 from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.ir.plan import (
@@ -240,8 +241,7 @@ def _looked_up(scan: Plan, lookup: _Lookup) -> Plan:
     assert isinstance(scan, FunctionScan)
     (call,) = scan.calls
     assert isinstance(call, Call)
-    slots = ", ".join(f"{{{at}}}" for at in range(len(lookup.values)))
-    template = f"system_rows.{lookup.method}(txn, {lookup.column}, {slots})"
+    template = f"system_rows.{lookup.method}(txn, {lookup.column}, {slots(len(lookup.values))})"
     if lookup.is_tentative:
         template = f"system_rows.tentatively(txn, lambda: {template})"
     return replace(scan, calls=(replace(call, template=template, args=lookup.values, strict=False),))

@@ -21,6 +21,7 @@ from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.costing.estimates import estimate
 from exdbsql.engine.query.rules.indexes.candidate_indexes import KeyPart
 from exdbsql.engine.query.runtime.key_intervals import TIME_CASTS
+from exdbsql.engine.query.semantics.operators import restated_pattern
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 
@@ -226,12 +227,7 @@ def _arms(test: Expr) -> list[Expr]:
 
 def _pattern(match: Call) -> tuple[str, Expr]:
     (op, restate), args = _PATTERNS[match.template], match.args[1:]
-    if restate is None:
-        return op, args[0]
-    template = "restate({0}, {1})" if args[1:] else "restate({0})"
-    return op, Call(
-        TEXT, any(a.nullable for a in args), restate.__name__, template, args, names=(("restate", restate),)
-    )
+    return op, args[0] if restate is None else restated_pattern(restate, args)
 
 
 def _without_cast(one: Restriction) -> Restriction | None:

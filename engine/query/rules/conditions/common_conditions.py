@@ -8,11 +8,10 @@ implied conditions. A volatile condition is factored out, as in PostgreSQL, but 
 
 from __future__ import annotations
 
-from exdbsql.engine.query.ir.expressions import Expr, Logical, conjunction, conjuncts
+from exdbsql.engine.query.ir.expressions import Expr, Logical, combined, conjuncts
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, used_rels, walk
 from exdbsql.engine.query.ir.volatility import differs_per_call, locks_rows
 from exdbsql.engine.query.rules.common import Statistics, for_each_node
-from exdbsql.schema.types.sql_types import BOOLEAN
 
 
 @for_each_node
@@ -65,5 +64,4 @@ def _may_be_copied(condition: Expr) -> bool:
 
 
 def _either(branches: list[list[Expr]]) -> Expr:
-    args = tuple(part for branch in branches if (part := conjunction(branch)) is not None)
-    return Logical(BOOLEAN, any(a.nullable for a in args), "or", args)
+    return combined("or", [combined("and", branch) for branch in branches])

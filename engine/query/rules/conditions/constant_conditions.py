@@ -37,6 +37,7 @@ from exdbsql.engine.query.ir.expressions import (
     Logical,
     Not,
     Param,
+    combined,
     conjuncts,
     true,
 )
@@ -118,9 +119,7 @@ def _logical(expr: Logical, statistics: Statistics) -> Expr:
             return _TRUE if simpler.value else _FALSE
     if len(args) == len(expr.args) and all(map(is_, args, expr.args)):
         return expr
-    if len(args) > 1:
-        return Logical(BOOLEAN, any(arg.nullable for arg in args), expr.op, tuple(args))
-    return args[0] if args else _FALSE if expr.op == "or" else _TRUE
+    return combined(expr.op, args) if args else _FALSE if expr.op == "or" else _TRUE
 
 
 def _negated(expr: Expr) -> Expr:

@@ -20,6 +20,7 @@ from exdbsql.engine.query.library.similar_patterns import like_escape
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.indexes.candidate_indexes import Candidate, computed_candidate
 from exdbsql.engine.query.semantics.extension_operators import as_text
+from exdbsql.engine.query.semantics.operators import restated_pattern
 from exdbsql.schema.types.sql_types import TEXT
 
 SEARCH_SHARE: Final = 0.0005
@@ -118,9 +119,7 @@ def _operation(condition: Expr) -> tuple[Expr, str, Expr] | None:
         case Call(name=name, args=(left, right), routine=None):
             return left, _SYMBOLS.get(name, name), right
         case Call(name=name, args=(left, pattern, escape), routine=None) if name in _SYMBOLS:
-            names, may_be_null = (("restate", like_escape),), pattern.nullable or escape.nullable
-            restated = Call(TEXT, may_be_null, "like_escape", "restate({0}, {1})", (pattern, escape), names=names)
-            return left, _SYMBOLS[name], restated
+            return left, _SYMBOLS[name], restated_pattern(like_escape, (pattern, escape))
     return None
 
 
