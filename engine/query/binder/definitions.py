@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from contextlib import suppress
 from itertools import product
-from typing import Final
+from typing import Any, Final
 
-from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.binder.queries.query import row_binder
+from exdbsql.engine.query.binder.queries.view_rules import checked_plan
 from exdbsql.engine.query.binder.system.object_identifiers import with_definition_names
 from exdbsql.engine.query.functions.catalog_functions import preset_option
 from exdbsql.engine.query.functions.conversions import convert
@@ -17,9 +18,8 @@ from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.collation_keys import collate_definition
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.engine.query.semantics.padding_keys import padded_definition
-from exdbsql.engine.query.semantics.scope import Scope, table_source
+from exdbsql.engine.query.semantics.scope import table_source
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.dictionary import Dictionary
@@ -47,19 +47,10 @@ IMMUTABLE_PLACES: Final = {
 
 
 def stored_expression(
-    text: str,
-    dictionary: Dictionary,
-    table: Table | None,
-    rel: int,
-    place: str,
-    *,
-    nullable: bool = True,
-    owner: str = "",
+    text: str, dictionary: Dictionary, table: Table | None, rel: int, place: str, **options: Any
 ) -> tuple[StatementContext, syntax.Expression, Expr]:
     """Like `new_expression`, for a stored definition, which an earlier version may have accepted."""
-    context, node, value = bind_stored(
-        new_expression, text, dictionary, table, rel, place, nullable=nullable, owner=owner
-    )
+    context, node, value = bind_stored(new_expression, text, dictionary, table, rel, place, **options)
     return context, node, rewrite(value, preset_option) if place in IMMUTABLE_PLACES else value
 
 
@@ -88,24 +79,15 @@ def new_expression(
     context = StatementContext.of(parsed, dictionary, ())
     context.owner = owner if table is None else table.name
     node = selected(parsed)
-    scope = Scope(context)
-    if table is not None:
-        source = table_source(table, table.name, rel)
-        if nullable:
-            source.nullable = [True] * len(table.columns)
-        scope.add(source)
+    binder = row_binder(context, place, *([] if table is None else [table_source(table, table.name, rel)]))
+    if nullable:
+        binder.scope.make_nullable()
     context.next_rel = rel + 1
-    value = in_utc(QueryBinder(context).expressions(scope, place).bind, node)
-    if (
-        place == "an index expression"
-        and value.type is not None
-        and (value.type.element or value.type).name == "record"
-    ):
+    value, is_key = in_utc(binder.bind, node), place == "an index expression"
+    if is_key and value.type is not None and (value.type.element or value.type).name == "record":
         raise context.error(node, "an index column cannot have the pseudo-type record", INVALID_TABLE_DEFINITION)
-    value = collate_definition(
-        dictionary, with_definition_names(context, value), table, rel, is_key=place == "an index expression"
-    )
-    return context, node, padded_definition(context, value, is_key=place == "an index expression")
+    value = collate_definition(dictionary, with_definition_names(context, value), table, rel, is_key=is_key)
+    return context, node, padded_definition(context, value, is_key=is_key)
 
 
 @text_cache(256)
@@ -176,11 +158,7 @@ def is_corrected(table: Table, definition: IndexDef, dictionary: Dictionary) -> 
 
 def check_view(view: View, dictionary: Dictionary) -> list[str]:
     """Bind the query of one view and return its column names; raises what `check_views` raises."""
-    parsed = parse_statement(view.query)
-    context = StatementContext.of(parsed, dictionary, ())
-    context.only_checks = True
-    assert isinstance(parsed.tree, syntax.Query)
-    names = [column.name for column in output_columns(settle(context, QueryBinder(context).bind(parsed.tree, None)))]
+    names = [column.name for column in output_columns(checked_plan(dictionary, view))]
     if len(view.columns) > len(names):
         raise ProgrammingError(
             "CREATE VIEW specifies more column names than columns", sqlstate=INVALID_TABLE_DEFINITION

@@ -29,7 +29,7 @@ from exdbsql.engine.query.binder.scalars import (
 )
 from exdbsql.engine.query.binder.system import role_functions, system_columns
 from exdbsql.engine.query.binder.system.path_functions import under_search_path
-from exdbsql.engine.query.binder.system.system_relations import table_oid
+from exdbsql.engine.query.binder.system.system_columns import table_oid
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES
 from exdbsql.engine.query.functions.conversions import common_type, convert, retyped
 from exdbsql.engine.query.functions.registry import REGISTRY, Types

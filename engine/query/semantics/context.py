@@ -5,17 +5,18 @@ plan depends on its value, as in ORDER BY 1, numeric(10,2) or a LIKE range. Pinn
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import field
+from dataclasses import field, replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NoReturn
+from typing import Any, Final, NoReturn
 
+from exdbsql.engine.query.functions.conversions import NAME_CONVERSION, convert
 from exdbsql.engine.query.functions.enum_versions import in_present_version
 from exdbsql.engine.query.functions.relative_dates import relative_date
+from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
 from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.parser.lexical import Literal, read_number, reader_of
 from exdbsql.engine.query.parser.literal_lists import ConstantList, Layout
-from exdbsql.engine.query.semantics.name_input import read_names
 from exdbsql.engine.query.semantics.name_log import NameLog
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.txn.routine_host import RoutineCall, Variable
@@ -34,14 +35,13 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import ParsedStatement, Placeholders
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import TEXT, SqlType
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.schema.values.object_names import read_oid
 
 STRICT: Final = "strict"
 COMPARE: Final = "compare"
 OPERAND: Final = "operand"
 ASSIGN: Final = "assign"
+_NO_OBJECT: Final = -1
 
 
 @lazy_dataclass()
@@ -106,7 +106,7 @@ class StatementContext:
     slot_of_offset: dict[int, int] = field(default_factory=dict)
     tables: dict[str, Table] = field(default_factory=dict)
     requirements: list[Requirement] = field(default_factory=list)
-    functions: Mapping[str, Sequence["Function"]] = field(default_factory=dict)
+    functions: Mapping[str, Sequence[Function]] = field(default_factory=dict)
     aggregates: Mapping[str, Any] = field(default_factory=dict)
     next_rel: int = 0
     next_cte: int = 0
@@ -304,7 +304,7 @@ class StatementContext:
             text = target.represented_as
             if self.slots[expr.slot].type is None:
                 self.slots[expr.slot].read_as = target
-        return read_names(self._resolve(expr, text, mode), target, is_compared=mode == COMPARE)
+        return _read_names(self._resolve(expr, text, mode), target, is_compared=mode == COMPARE)
 
     def _resolve(self, expr: Expr, target: SqlType, mode: str) -> Expr:
         if isinstance(expr, Const):
@@ -437,3 +437,18 @@ def note_read(read: set[str], names: Sequence[str], position: int | None) -> Non
 
 def _position_of(node: syntax.Node | None) -> int | None:
     return None if node is None else node.start
+
+
+def _read_names(text: Expr, target: SqlType, *, is_compared: bool) -> Expr:
+    """`text` as a `target`. In a comparison, as in ``conrelid::regclass = 't'``, an unknown name equals no value."""
+    value = convert(text, target)
+    if not (is_compared and target.is_oid_alias and isinstance(value, Call) and value.name == NAME_CONVERSION):
+        return value
+    return replace(value, template=f"compared_oid({target.name!r}, {{0}})", names=(("compared_oid", _compared_oid),))
+
+
+def _compared_oid(kind: str, name: str) -> int:
+    try:
+        return read_oid(kind, name)
+    except ProgrammingError:
+        return _NO_OBJECT

@@ -268,11 +268,8 @@ class Scope:
             for scope in self.outwards():
                 for source in scope.relations:
                     if source.rel == expr.rel and expr.index < len(source.types):
-                        return (
-                            source.origin(expr.index, self.context.dictionary.oid_of)
-                            if source.types[expr.index] == expr.type
-                            else None
-                        )
+                        is_unconverted = source.types[expr.index] == expr.type
+                        return source.origin(expr.index, self.context.dictionary.oid_of) if is_unconverted else None
         return None
 
     def has_column(self, name: str) -> bool:

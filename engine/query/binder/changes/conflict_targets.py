@@ -6,7 +6,7 @@ its predicate. A deferrable constraint cannot be an arbiter.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher, bound_index
 from exdbsql.engine.query.binder.queries.query import QueryBinder
@@ -66,8 +66,7 @@ def _named(context: StatementContext, node: syntax.OnConflict, table: Table) -> 
 def _inferred(
     context: StatementContext, node: syntax.OnConflict, table: Table, source: Source
 ) -> tuple[UniqueKey, ...]:
-    scope = Scope(context)
-    scope.add(source)
+    scope = Scope.of(context, source)
     if source.table and source.alias != bare_name(table.name):  # Unlike in PostgreSQL, the table's name stays valid.
         scope.sources.append(table_source(table, bare_name(table.name), source.rel))
         scope.sources[-1].on_read = source.on_read
@@ -85,7 +84,7 @@ def _inferred(
     found = []
     if not expressions:
         found += [key for key in table.unique_keys if set(table.column_positions(key.columns)) == columns]
-    for index in _unique_indexes(context, table):
+    for index in (one for one in context.dictionary.indexes_of(table.name) if one.unique):
         matcher = Matcher(context, source.rel)
         bound_parts = bound_index(table, index, context.dictionary)
         matched = _matches(matcher, table, index, bound_parts, columns, expressions, conditions)
@@ -104,10 +103,6 @@ def _as_in_an_index(
         return expr
     expr = collate_definition(context.dictionary, expr, source.table, source.rel, is_key=True)
     return padded_definition(context, expr, is_key=True)
-
-
-def _unique_indexes(context: StatementContext, table: Table) -> Iterable[IndexDef]:
-    return [index for index in context.dictionary.indexes_of(table.name) if index.unique]
 
 
 def _matches(

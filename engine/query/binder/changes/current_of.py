@@ -4,7 +4,7 @@ from collections.abc import Collection
 from typing import Any
 
 from exdbsql.engine.query.binder.system import system_columns
-from exdbsql.engine.query.binder.system.partition_columns import leaf_oid
+from exdbsql.engine.query.binder.system.system_columns import leaf_oid
 from exdbsql.engine.query.ir.expressions import Call, Compare, Const, Expr
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source
@@ -21,9 +21,8 @@ def current_of(
     context: StatementContext, node: syntax.CurrentOf, target: Source, assigned: Collection[str]
 ) -> list[Expr]:
     """The conditions on the rows of a table. `assigned` has the columns that SET names."""
-    table, scope = target.table, Scope(context)
+    table, scope = target.table, Scope.of(context, target)
     assert table is not None
-    scope.add(target)
     if table.primary_key is None:
         key: tuple[Expr, ...] = (system_columns.resolve(scope, syntax.ColumnRef(node.start, ("ctid",), node.start)),)
         if table.partition_key is not None:  # Rows of different partitions can have the same ctid.

@@ -96,7 +96,7 @@ class ChangeBinder:
         """Set `target` and `scan`. SELECT on the view is required only if the statement reads a column."""
         context, known = self.context, len(self.context.requirements)
         self.target = target = self._source(alias_of(node.table), context.new_rel())
-        self.scan = FromBinder(context, Scope(context), self.queries).view(view, target.alias, target.rel, node.table)
+        self.scan = FromBinder(Scope(context), self.queries).view(view, target.alias, target.rel, node.table)
         needed = [] if isinstance(node, syntax.Insert) else context.requirements[known:]
         context.requirements[known:] = [one for one in needed if one.key.name != self.table.name]
 
@@ -262,7 +262,7 @@ class ChangeBinder:
         scope = Scope.of(self.context, self.shown)
         if not from_:
             return scope, self.scan
-        others = FromBinder(self.context, scope, self.queries).bind(from_)
+        others = FromBinder(scope, self.queries).bind(from_)
         if self.views.layers and self.target.rel in used_rels(others):  # It could see rows behind a security barrier.
             message = f'invalid reference to FROM-clause entry for table "{self.target.alias}"'
             raise self.context.error(from_[0], message, sqlstate.INVALID_COLUMN_REFERENCE)

@@ -16,7 +16,7 @@ def bind_merge(changes: ChangeBinder, node: syntax.Merge) -> Merge:
     """MERGE INTO ... USING ... ON ... WHEN ..."""
     context = changes.context
     source_scope = Scope(context)
-    source = FromBinder(context, source_scope, changes.queries).bind([node.source])
+    source = FromBinder(source_scope, changes.queries).bind([node.source])
     scope = source_scope.copy()
     scope.add(changes.shown)
     scope.check_names(0, len(source_scope.sources), node.table)

@@ -6,14 +6,14 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
 from exdbsql.engine.query.binder.definitions import generated_columns, selected
-from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.binder.queries.query import row_binder
 from exdbsql.engine.query.binder.queries.view_rules import view_row_type
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.statements import NEW_REL, OLD_REL, BoundTriggers, Firing
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.engine.query.semantics.scope import Scope, table_source
+from exdbsql.engine.query.semantics.scope import table_source
 from exdbsql.schema.model import table as model
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_references import keys_to_rows
@@ -41,17 +41,10 @@ def bound_condition(dictionary: Dictionary, relation: Table | View, text: str) -
     table = view_as_table(dictionary, relation) if isinstance(relation, View) else relation
     parsed = parse_statement(f"SELECT {text}")
     context = StatementContext.of(parsed, dictionary, ())
-    scope = Scope(context)
-    for alias, rel in (("old", OLD_REL), ("new", NEW_REL)):
-        source = table_source(table, alias, rel)
-        source.nullable = [True] * len(table.columns)
-        scope.add(source)
+    binder = row_binder(context, "WHEN", table_source(table, "old", OLD_REL), table_source(table, "new", NEW_REL))
+    binder.scope.make_nullable()
     context.next_rel = NEW_REL + 1
-    return collate_statement(
-        context,
-        QueryBinder(context).expressions(scope, "WHEN").condition(selected(parsed)),
-        rows={OLD_REL: table, NEW_REL: table},
-    )
+    return collate_statement(context, binder.condition(selected(parsed)), rows={OLD_REL: table, NEW_REL: table})
 
 
 def bound_triggers(dictionary: Dictionary, table: Table) -> BoundTriggers:

@@ -18,15 +18,13 @@ from exdbsql.engine.query.ir.plan import (
     Derived,
     Join,
     OneRow,
-    Origin,
     OutputColumn,
     Plan,
     output_columns,
     used_rels,
 )
-from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
-from exdbsql.engine.query.semantics.scope import Scope, Source, alias_of, renamed, schemas_of, table_source
+from exdbsql.engine.query.semantics.scope import Scope, alias_of, renamed, schemas_of, table_source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.lexer.stored_names import QUERY_OF
 from exdbsql.schema.model.access import ObjectKey
@@ -47,10 +45,8 @@ class FromBinder:
         around: the scope that a join condition sees besides its own tables.
     """
 
-    def __init__(
-        self, context: StatementContext, scope: Scope, queries: QueryBinder, locking: Locking | None = None
-    ) -> None:
-        self.context = context
+    def __init__(self, scope: Scope, queries: QueryBinder, locking: Locking | None = None) -> None:
+        self.context = scope.context
         self.scope = scope
         self.queries = queries
         self.around = scope.copy() if scope.sources else scope.parent  # The target of a change is in the scope.
@@ -144,10 +140,9 @@ class FromBinder:
         locked_tables(self.context).extend(locked_tables(inner))
         if inherited is not None:
             self.context.require(view, "UPDATE", columns=())
-        source.schemas, source.origins = (
-            schemas_of(view),
-            _own_columns(self.context.dictionary.oid_of.relation(view.name), source),
-        )
+        source.schemas, oid = schemas_of(view), self.context.dictionary.oid_of.relation(view.name)
+        # PostgreSQL names the view as the origin, and not the tables under it.
+        source.origins = [(oid, number) for number in range(1, len(source.names) + 1)] if oid else []
         is_barrier = (view.name, "security_barrier") in self.context.dictionary.access.view_options
         return Derived(rel, plan, alias, len(output_columns(plan)), is_barrier=is_barrier)
 
@@ -171,8 +166,3 @@ class FromBinder:
         if self._locking is not None and inherited is not None:
             self._locking.add_query(rel, inherited)
         return output_columns(plan)
-
-
-def _own_columns(oid: int, source: Source) -> list[Origin]:
-    """The origins of a view's columns. PostgreSQL names the view, and not the tables under it."""
-    return [(oid, number) for number in range(1, len(source.names) + 1)] if oid else []

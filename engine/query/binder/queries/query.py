@@ -85,15 +85,14 @@ class QueryBinder:
         self, query: str, rel: int, inherited: InheritedClause | None = None, role: str = ""
     ) -> tuple[StatementContext, Plan]:
         """The plan of a view's query, whose literals are constants, with relation numbers above `rel`."""
-        return in_utc(lambda: bind_stored(self._bind_text, query, rel, inherited, role))
 
-    def _bind_text(
-        self, query: str, rel: int, inherited: InheritedClause | None, role: str
-    ) -> tuple[StatementContext, Plan]:
-        tree = parse_query(query)
-        inner = self.context.for_stored_text(query, tree, role)
-        inner.next_rel = max(rel, inner.next_rel)
-        return inner, settle(inner, QueryBinder(inner).bind(tree, None, inherited))
+        def bind() -> tuple[StatementContext, Plan]:
+            tree = parse_query(query)
+            inner = self.context.for_stored_text(query, tree, role)
+            inner.next_rel = max(rel, inner.next_rel)
+            return inner, settle(inner, QueryBinder(inner).bind(tree, None, inherited))
+
+        return in_utc(lambda: bind_stored(bind))
 
     def bind_materialized(self, query: str) -> tuple[StatementContext, Plan]:
         """Like `bind_text`, with the session's Python functions and time zone.

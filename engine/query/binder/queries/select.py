@@ -54,7 +54,7 @@ class SelectBinder:
         context, node = self._context, self._node
         if node.into is not None:
             raise context.error(node.into, "SELECT ... INTO is not allowed here", sqlstate.SYNTAX_ERROR)
-        plan = FromBinder(context, self._scope, self._queries, self._locking).bind(node.from_)
+        plan = FromBinder(self._scope, self._queries, self._locking).bind(node.from_)
         if node.where is not None:
             plan = Filter(plan, (self._queries.expressions(self._scope, "WHERE").condition(node.where),))
         context.pin_literals = self._pins_outside or _compares_expressions(node)

@@ -1,4 +1,4 @@
-"""Decides which views and view columns are automatically updatable, by the rules of PostgreSQL's CREATE VIEW."""
+"""Finds the columns of views, and which are automatically updatable by the rules of PostgreSQL's CREATE VIEW."""
 
 from __future__ import annotations
 
@@ -116,11 +116,16 @@ class Updatability:
         return events | (self.events(simple.base.name, with_triggers, below) & (EVENTS if below else {"DELETE"}))
 
 
-def view_row_type(dictionary: Dictionary, view: View) -> Composite:
-    """The type of a view's rows."""
-    note_names(view.name)
+def checked_plan(dictionary: Dictionary, view: View) -> p.Plan:
+    """Bind the query of a view by itself, to validate it or to find its columns."""
     parsed = parse_statement(view.query)
     context = StatementContext.of(parsed, dictionary, ())
     context.only_checks = True
     assert isinstance(parsed.tree, syntax.Query)
-    return type_of_view(dictionary, view, settle(context, QueryBinder(context).bind(parsed.tree, None)))
+    return settle(context, QueryBinder(context).bind(parsed.tree, None))
+
+
+def view_row_type(dictionary: Dictionary, view: View) -> Composite:
+    """The type of a view's rows."""
+    note_names(view.name)
+    return type_of_view(dictionary, view, checked_plan(dictionary, view))

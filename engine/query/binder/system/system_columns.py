@@ -1,4 +1,4 @@
-"""Binds the system columns ``ctid``, ``xmin`` and ``xmax``, and for catalogs also ``cmin`` and ``cmax``.
+"""Binds the system columns ``tableoid``, ``ctid``, ``xmin`` and ``xmax``, and for catalogs ``cmin`` and ``cmax``.
 
 Rows have no pages and store no transaction IDs. ``ctid`` identifies a row, ``xmin`` changes with each update, and
 ``xmax`` tells an inserted row from an updated one in RETURNING. A use that needs more than that is rejected, here or in
@@ -13,8 +13,9 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from exdbsql.engine.query.binder.system.partition_columns import needs_leaves, partitioned_scan
+from exdbsql.engine.partitions.bounds import leaf_names
 from exdbsql.engine.query.catalog.readers import MEASURED
+from exdbsql.engine.query.catalog.relations import is_required
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, python_call, slots
 from exdbsql.engine.query.ir.plan import Scan
 from exdbsql.engine.query.library.row_versions import (
@@ -30,17 +31,18 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax import tree
-from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, TID, XID
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, OID, TID, XID
 
 _OF_TABLES: Final = ("ctid", "xmin", "xmax")
 NAMES: Final = (*_OF_TABLES, "cmin", "cmax")
+_NEED_LEAVES: Final = re.compile("ctid|xmin|tableoid", re.IGNORECASE)
 _NEED_KEYS: Final = re.compile("ctid|xmin", re.IGNORECASE)
 
 
 def needs_row_ids(context: StatementContext, table: Table) -> bool:
     """Whether the scans of a table must return its hidden keys."""
     if table.partition_key is not None:
-        return needs_leaves(context)
+        return _NEED_LEAVES.search(context.text) is not None
     if table.primary_key is not None:
         return False
     if "row ids" not in context.made:
@@ -54,9 +56,12 @@ def needs_row_ids(context: StatementContext, table: Table) -> bool:
 def scan_of(source: Source, *, keyed: bool, only: bool = False) -> Scan:
     """The scan of a table, whose `source` gets the system columns. `keyed` appends the hidden key to each row."""
     assert source.table is not None
+    rel, width = source.rel, len(source.names)
     if source.table.partition_key is not None:
-        return partitioned_scan(source, keyed=keyed, only=only)
-    width = len(source.names)
+        leaf, key = Column(INTEGER, False, rel, width, "leaf"), Column(BIGINT, False, rel, width + 1, "key")
+        source.system = SystemColumns(key, leaf=leaf) if keyed else SystemColumns()
+        filters = (Const(BOOLEAN, False, False),) * only  # The table itself has no rows, so ONLY finds none.
+        return Scan(rel, source.table.name, source.alias, width + 2 * keyed, filters, keyed=keyed)
     source.system = SystemColumns(Column(BIGINT, False, source.rel, width, "key") if keyed else None)
     return Scan(source.rel, source.table.name, source.alias, width + keyed, keyed=keyed)
 
@@ -151,25 +156,67 @@ def _having(sources: list[Source], name: str) -> list[Source]:
     return tables or [one for one in sources if one.is_catalog]
 
 
-def _enclosing(context: StatementContext, node: syntax.Node) -> Iterator[tuple[syntax.Node, syntax.Node]]:
-    """The nodes around a node, from the inside out, each with its child on that path."""
+def _enclosing(context: StatementContext, node: syntax.Node) -> Iterator[syntax.Node]:
+    """The nodes around a node, from the inside out."""
     if "parents" not in context.made:
         nodes = tree.walk(context.tree) if context.tree else ()
         context.made["parents"] = {child: parent for parent in nodes for child in tree.children(parent)}
     while (parent := context.made["parents"].get(node)) is not None:
-        yield parent, node
+        yield parent
         node = parent
 
 
 def _check_identifier_use(context: StatementContext, node: syntax.ColumnRef) -> None:
     """Reject a range of given positions, with which programs divide a table by its pages."""
-    for parent, _ in _enclosing(context, node):
+    for parent in _enclosing(context, node):
         orders = isinstance(parent, syntax.Operator) and parent.op in ("<", "<=", ">", ">=")
         parts = tree.walk(parent, _is_no_query) if orders or isinstance(parent, syntax.Between) else ()
         if any(isinstance(part, (syntax.String, syntax.Parameter)) for part in parts):
             raise context.unsupported(node, "a range of ctid values")
         if not isinstance(parent, syntax.Cast):
             return
+
+
+def leaf_oid(context: StatementContext, source: Source, node: syntax.ColumnRef) -> Expr:
+    """``tableoid`` of a partitioned table."""
+    assert source.table is not None and source.system is not None
+    if source.system.leaf is None:
+        raise context.unsupported(node, "tableoid of a partitioned table in this clause")
+    oids = tuple(map(context.dictionary.oid_of.relation, leaf_names(context.dictionary, source.table.name)))
+    leaf = replace(source.system.leaf, nullable=source.optional)
+    return Call(OID, source.optional, "tableoid", "leaf_oids[{0}]", (leaf,), names=(("leaf_oids", oids),))
+
+
+def table_oid(scope: Scope, node: syntax.ColumnRef) -> Expr:
+    """Resolve a reference to ``tableoid``. An ordinary column of that name takes precedence."""
+    context, qualifier = scope.context, node.parts[:-1]
+    levels = [[scope.qualifier(qualifier, node)]] if qualifier else [level.sources for level in scope.outwards()]
+    is_ordinary = "tableoid" in levels[0][0].names if qualifier else scope.sees("tableoid")
+    for sources in () if is_ordinary else levels:
+        found = [oid for one in sources if (oid := _table_oid(context, one, node)) is not None]
+        if len(found) > 1:
+            raise context.error(node, 'column reference "tableoid" is ambiguous', sqlstate.AMBIGUOUS_COLUMN)
+        if found:
+            return found[0]
+    return scope.resolve(node)
+
+
+def _table_oid(context: StatementContext, source: Source, node: syntax.ColumnRef) -> Expr | None:
+    table = source.table
+    if table is None:
+        return context.made.get(f"tableoid {source.rel}")
+    if source.on_read is not None:
+        source.on_read(None)
+    if table.partition_key is not None and source.system is not None:
+        return leaf_oid(context, source, node)
+    oid = Const(OID, False, context.dictionary.oid_of.relation(table.name))
+    # The value depends on a column, so that it is NULL where an outer join found no row.
+    required = [i for i, column in enumerate(table.columns) if is_required(table, column)]
+    if required:
+        return Call(OID, source.optional, "tableoid", "({0}, {1})[0]", (oid, source.implicit_column(required[0])))
+    if source.optional:
+        raise context.unsupported(node, "tableoid of an outer-joined table without a NOT NULL column")
+    return oid
 
 
 def _is_no_query(node: syntax.Node) -> bool:

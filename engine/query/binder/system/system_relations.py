@@ -1,13 +1,12 @@
-"""Binds system relations and sequences in FROM, and the system column ``tableoid``."""
+"""Binds system relations and sequences in FROM."""
 
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from exdbsql.engine.query.binder.system.partition_columns import leaf_oid
 from exdbsql.engine.query.catalog.readers import CatalogReader
-from exdbsql.engine.query.catalog.relations import SEQUENCE_COLUMNS, is_required
+from exdbsql.engine.query.catalog.relations import SEQUENCE_COLUMNS
 from exdbsql.engine.query.catalog.source import CatalogSource
-from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr
+from exdbsql.engine.query.ir.expressions import Call, Column
 from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -127,38 +126,3 @@ def _sequence_reader(context: StatementContext, name: str) -> _Reader:
         return [(value, 0, is_called, oid)]
 
     return read
-
-
-def table_oid(scope: Scope, node: syntax.ColumnRef) -> Expr:
-    """Resolve a reference to ``tableoid``. An ordinary column of that name takes precedence."""
-    context, qualifier = scope.context, node.parts[:-1]
-    levels = [[scope.qualifier(qualifier, node)]] if qualifier else [level.sources for level in scope.outwards()]
-    is_ordinary = "tableoid" in levels[0][0].names if qualifier else scope.sees("tableoid")
-    for sources in () if is_ordinary else levels:
-        found = [oid for one in sources if (oid := _table_oid(context, one, node)) is not None]
-        if len(found) > 1:
-            raise context.error(node, 'column reference "tableoid" is ambiguous', sqlstate.AMBIGUOUS_COLUMN)
-        if found:
-            return found[0]
-    return scope.resolve(node)
-
-
-def _table_oid(context: StatementContext, source: Source, node: syntax.ColumnRef) -> Expr | None:
-    table = source.table
-    if table is None:
-        return context.made.get(f"tableoid {source.rel}")
-    if source.on_read is not None:
-        source.on_read(None)
-    if table.partition_key is not None and source.system is not None:
-        return leaf_oid(context, source, node)
-    # The value depends on a column, so that it is NULL where an outer join found no row.
-    required = [i for i, column in enumerate(table.columns) if is_required(table, column)]
-    if required:
-        arguments = (
-            Const(OID, False, context.dictionary.oid_of.relation(table.name)),
-            source.implicit_column(required[0]),
-        )
-        return Call(OID, source.optional, "tableoid", "({0}, {1})[0]", arguments)
-    if source.optional:
-        raise context.unsupported(node, "tableoid of an outer-joined table without a NOT NULL column")
-    return Const(OID, False, context.dictionary.oid_of.relation(table.name))
