@@ -5,10 +5,11 @@ from itertools import takewhile
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.query.functions.conversions import shape_of
-from exdbsql.engine.query.library.array_blocks import assigned_block, assigned_cell
 from exdbsql.engine.query.library.array_values import (
     array_append,
     array_length,
+    assigned_block,
+    assigned_cell,
     assigned_element,
     assigned_slice,
     cardinality,

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import operator
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.query.ir.expressions import (
     COMMUTATORS,
+    COMPARATORS,
     Call,
     Column,
     Compare,
@@ -26,12 +26,6 @@ from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, NUMERIC, TEXT, VARCH
 
 _FEW_ARMS: Final = 7
 """A longer OR stays whole, because it may become a set lookup."""
-_HOLDS: Final[dict[str, Callable[[Any, Any], bool]]] = {
-    "<": operator.lt,
-    "<=": operator.le,
-    ">": operator.gt,
-    ">=": operator.ge,
-}
 
 
 class ValueTest(NamedTuple):
@@ -136,9 +130,9 @@ def is_implied(op: str, values: Iterable[Any], wanted_op: str, wanted_values: It
         if wanted_op == "==":
             return op == "==" and given <= wanted
         if wanted_op == "!=":
-            return given.isdisjoint(wanted) if op == "==" else not any(_HOLDS[op](one, *given) for one in wanted)
+            return given.isdisjoint(wanted) if op == "==" else not any(COMPARATORS[op](one, *given) for one in wanted)
         if op == "==":
-            return all(_HOLDS[wanted_op](one, *wanted) for one in yielding(given))
-        return op[0] == wanted_op[0] and _HOLDS[wanted_op if op.endswith("=") else op + "="](*given, *wanted)
+            return all(COMPARATORS[wanted_op](one, *wanted) for one in yielding(given))
+        return op[0] == wanted_op[0] and COMPARATORS[wanted_op if op.endswith("=") else op + "="](*given, *wanted)
     except (TypeError, ArithmeticError):
         return False

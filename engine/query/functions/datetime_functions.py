@@ -52,7 +52,7 @@ FUNCTIONS.append(replace(_EXTRACT, name="date_part", result=DOUBLE, template=f"f
 _add("date_trunc", (TEXT, INTERVAL), INTERVAL, d.trunc_interval)
 _add("date_trunc", (TEXT, TIMESTAMPTZ, TEXT), TIMESTAMPTZ, d.trunc_in_zone)
 for _t in _MOMENTS:
-    _add("age", (_t, _t), INTERVAL, d.age)
+    _add("age", (_t, _t), INTERVAL, arithmetic.age)
     _add("date_bin", (INTERVAL, _t, _t), _t, d.date_bin)
 for _name in ("justify_hours", "justify_days", "justify_interval"):
     _add(_name, (INTERVAL,), INTERVAL, getattr(arithmetic, _name))

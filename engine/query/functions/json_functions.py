@@ -90,8 +90,9 @@ for _n in range(3):
     _add("jsonb_path_query_array", (JSONB, TEXT, *_more), JSONB, p.jsonb_path_query_array)
     _add("jsonb_path_query_first", (JSONB, TEXT, *_more), JSONB, p.jsonb_path_query_first, nullable=True)
     FUNCTIONS.add_set("jsonb_path_query", (JSONB, TEXT, *_more), JSONB, p.jsonb_path_query)
-_operator("@?", (JSONB, TEXT), BOOLEAN, p.path_exists_operator, nullable=True)
-_operator("@@", (JSONB, TEXT), BOOLEAN, p.path_match_operator, nullable=True)
+_SILENTLY: Final = "{0}, {1}, None, True"  # Errors of the document make the result unknown.
+_operator("@?", (JSONB, TEXT), BOOLEAN, p.jsonb_path_exists, passing=_SILENTLY, nullable=True)
+_operator("@@", (JSONB, TEXT), BOOLEAN, p.jsonb_path_match, passing=_SILENTLY, nullable=True)
 _IN_SESSION_ZONE: Final = [
     replace(
         one,

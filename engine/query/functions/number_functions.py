@@ -52,7 +52,7 @@ FUNCTIONS.append(Function("mod", (NUMERIC, NUMERIC), NUMERIC, "numeric_modulo({0
 _add("div", (NUMERIC, NUMERIC), NUMERIC, n.numeric_div)
 _add("factorial", (BIGINT,), NUMERIC, n.factorial)
 for _t in (INTEGER, BIGINT):
-    _add("lcm", (_t, _t), _t, n.least_common_multiple, checked=True)
+    FUNCTIONS.append(Function("lcm", (_t, _t), _t, "math.lcm({0}, {1})", checked=True))
 _add("gcd", (NUMERIC, NUMERIC), NUMERIC, exact.numeric_gcd)
 _add("lcm", (NUMERIC, NUMERIC), NUMERIC, exact.numeric_lcm)
 _add("exp", (NUMERIC,), NUMERIC, exact.numeric_exponential)

@@ -75,8 +75,8 @@ _add("set_byte", (BYTEA, INTEGER, INTEGER), BYTEA, b.set_byte)
 _add("get_bit", (BYTEA, BIGINT), INTEGER, b.get_bit)
 _add("set_bit", (BYTEA, BIGINT, INTEGER), BYTEA, b.set_bit)
 _add("bit_count", (BYTEA,), BIGINT, b.bit_count)
-for _name, _trim in (("btrim", b.trim_bytes), ("ltrim", b.trim_bytes_left), ("rtrim", b.trim_bytes_right)):
-    _add(_name, (BYTEA, BYTEA), BYTEA, _trim)
+for _name, _ends in (("btrim", "True, True"), ("ltrim", "True, False"), ("rtrim", "False, True")):
+    FUNCTIONS.append(Function(_name, (BYTEA, BYTEA), BYTEA, f"trimmed({{0}}, {{1}}, {_ends})"))
 _add("overlay", (BYTEA, BYTEA, INTEGER), BYTEA, b.overlay_bytes)
 _add("overlay", (BYTEA, BYTEA, INTEGER, INTEGER), BYTEA, b.overlay_bytes)
 FUNCTIONS.append(Function("strpos", (BYTEA, BYTEA), INTEGER, "({0}.find({1}) + 1)"))

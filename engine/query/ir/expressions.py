@@ -8,8 +8,9 @@ A type of None means *unknown*: a string literal, NULL or parameter whose contex
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import field
+from operator import eq, ge, gt, le, lt, ne
 from typing import TYPE_CHECKING, Any, Final, Literal
 
 from exdbsql.engine.query.ir.immutable import immutable
@@ -147,6 +148,7 @@ class Compare(Expr):
     right: Expr
 
 
+COMPARATORS: Final[dict[str, Callable[[Any, Any], bool]]] = {"==": eq, "!=": ne, "<": lt, "<=": le, ">": gt, ">=": ge}
 COMMUTATORS: Final = {"<": ">", ">": "<", "<=": ">=", ">=": "<=", "==": "==", "!=": "!="}
 """For each `Compare.op`, the operator that gives the same result with the operands swapped."""
 

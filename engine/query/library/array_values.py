@@ -1,11 +1,11 @@
-"""Array subscripting, searching, construction and unnesting (PostgreSQL's manual, sections 8.15 and 9.19).
+"""Array subscripting, assignment, searching, construction and unnesting (PostgreSQL's manual, sections 8.15 and 9.19).
 
 Lower bounds are always 1. An element that is NULL is None.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import zip_longest
 from math import prod
 from typing import Any, Final
@@ -27,6 +27,7 @@ from exdbsql.schema.types.value_size import checked_array, serialized_size
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.bytes_text import format_bytes
 
+_OMITTED: Final = -1
 _DEFAULT_BOUNDS: Final = Array()
 
 
@@ -38,10 +39,7 @@ def elements_of(array: Array | None) -> Sequence[Any]:
 def array_of(*elements: Any) -> Array:
     """``ARRAY[...]``; arrays among the elements make one of more dimensions."""
     if any(e is None for e in yielding(elements)) and any(isinstance(e, Array) for e in elements):
-        raise DataError(
-            "multidimensional arrays must have array expressions with matching dimensions",
-            sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR,
-        )
+        raise _subscript_error("multidimensional arrays must have array expressions with matching dimensions")
     return checked_array(elements)
 
 
@@ -94,12 +92,10 @@ def assigned_element(array: Array | None, index: int | None, value: Any) -> Arra
     if index is None:
         raise DataError("array subscript in assignment must not be null", sqlstate="22004")
     if array is not None and len(array.dimensions) > 1:
-        raise DataError("wrong number of array subscripts", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
+        raise _subscript_error("wrong number of array subscripts")
     elements = list(array.elements) if array is not None else []
     if index < 1 or index > MAX_ELEMENTS:
-        raise DataError(
-            "array subscript out of range", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR, hint="array subscripts start at 1"
-        )
+        raise _subscript_error("array subscript out of range", hint="array subscripts start at 1")
     check_elements(index)
     elements += [None] * (index - len(elements))
     elements[index - 1] = value
@@ -115,14 +111,13 @@ def assigned_slice(array: Array | None, low: int | None, high: int | None, value
     if max(len(a.dimensions) for a in (array or values, values)) > 1:
         raise NotSupportedError("SET of a slice of an array of several dimensions is not supported")
     elements = list(array.elements) if array is not None else []
-    start, stop = 1 if low == -1 else low, len(elements) if high == -1 else high
+    start, stop = 1 if low == _OMITTED else low, len(elements) if high == _OMITTED else high
     if start < 1 or stop > MAX_ELEMENTS or start > stop:
-        raise DataError(
-            "upper bound cannot be less than lower bound" if start > stop else "array subscript out of range",
-            sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR,
+        raise _subscript_error(
+            "upper bound cannot be less than lower bound" if start > stop else "array subscript out of range"
         )
     if stop - start + 1 > len(values):
-        raise DataError("source array too small", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
+        raise _subscript_error("source array too small")
     check_elements(stop)
     elements += [None] * (stop - len(elements))
     elements[start - 1 : stop] = values.elements[: stop - start + 1]
@@ -152,7 +147,7 @@ def array_cat(left: Array | None, right: Array | None) -> Array | None:
     if len(b) == len(a) + 1:
         return checked_array((left, *right.elements))
     if len(a) != len(b):
-        raise DataError("cannot concatenate incompatible arrays", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
+        raise _subscript_error("cannot concatenate incompatible arrays")
     return checked_array((*left.elements, *right.elements))
 
 
@@ -248,12 +243,12 @@ def array_fill(value: Any, lengths: Array | None, bounds: Array | None = _DEFAUL
         raise DataError("dimension array or low bound array cannot be null", sqlstate="22004")
     if len(lengths.dimensions) > 1 or len(bounds.dimensions) > 1:
         detail = "Dimension array must be one dimensional."
-        raise DataError("wrong number of array subscripts", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR, detail=detail)
+        raise _subscript_error("wrong number of array subscripts", detail=detail)
     if bounds is not _DEFAULT_BOUNDS:
         if len(bounds) != len(lengths):
             message = "wrong number of array subscripts"
             detail = "Low bound array has different size than dimensions array."
-            raise DataError(message, sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR, detail=detail)
+            raise _subscript_error(message, detail=detail)
         if any(n is None for n in bounds):
             raise DataError("dimension values cannot be null", sqlstate="22004")
         if any(n != 1 for n in bounds):
@@ -274,9 +269,7 @@ def array_fill(value: Any, lengths: Array | None, bounds: Array | None = _DEFAUL
 def trim_array(array: Array, count: int) -> Array:
     """``trim_array``: without the last elements."""
     if not 0 <= count <= len(array):
-        raise DataError(
-            f"number of elements to trim must be between 0 and {len(array)}", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR
-        )
+        raise _subscript_error(f"number of elements to trim must be between 0 and {len(array)}")
     return Array.of_elements(array.elements[: len(array) - count])
 
 
@@ -360,3 +353,51 @@ def array_agg(values: Sequence[Any]) -> Array | None:
 def quantified_array(value: Any, array: Array | None, compare: Any, every: bool) -> bool | None:
     """Three-valued ``value op ANY (array)`` or ALL."""
     return None if array is None else quantified(value, array.flat(), compare, every)
+
+
+def assigned_cell(array: Array | None, value: Any, *indexes: int | None) -> Array | None:
+    """The result of ``SET a[i][j] = value``."""
+    if array and len(indexes) != len(array.dimensions):
+        raise _subscript_error("wrong number of array subscripts")
+    bounds = (index and max(index, 0) for index in indexes for _ in range(2))
+    return assigned_block(array, Array.of_scalars((value,)), *bounds)
+
+
+def assigned_block(array: Array | None, values: Array | None, *bounds: Any) -> Array | None:
+    """The result of ``SET a[i:j][k:l] = values``. `bounds` has two for each dimension, with -1 for an omitted one.
+
+    A multidimensional array cannot grow, but an empty one takes the shape of the block.
+    """
+    if None in bounds:
+        raise DataError("array subscript in assignment must not be null", sqlstate="22004")
+    if values is None:
+        return array
+    if not array:
+        if set(bounds[::2]) != {1} or min(bounds) < 1:
+            raise _subscript_error("the subscripts of an empty array must be given, and must start at 1")
+        array = array_fill(None, Array(bounds[1::2]))
+    if len(bounds) > 2 * len(array.dimensions):
+        raise _subscript_error("wrong number of array subscripts")
+    given = iter(bounds)
+    spans = [_span(next(given, _OMITTED), next(given, _OMITTED), length) for length in array.dimensions]
+    if prod(map(len, spans)) > cardinality(values):
+        raise _subscript_error("source array too small")
+    return checked_array(_replaced(array, spans, values.flat()).elements)
+
+
+def _span(low: int, high: int, length: int) -> range:
+    low, high = 1 if low == _OMITTED else low, length if high == _OMITTED else high
+    if not 1 <= low <= high <= length:
+        raise _subscript_error("array subscript out of range")
+    return range(low - 1, high)
+
+
+def _replaced(array: Array, spans: Sequence[range], values: Iterator[Any]) -> Array:
+    elements = list(array.elements)
+    for at in yielding(spans[0]):
+        elements[at] = _replaced(elements[at], spans[1:], values) if spans[1:] else next(values)
+    return Array.of_elements(tuple(elements))
+
+
+def _subscript_error(message: str, **more: Any) -> DataError:
+    return DataError(message, sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR, **more)

@@ -10,7 +10,7 @@ import re
 import string
 from typing import Final
 
-from exdbsql.engine.query.runtime.text import concatenated, trimmed
+from exdbsql.engine.query.runtime.text import concatenated
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.memory.size_limits import check_size
@@ -131,21 +131,6 @@ def set_bit(data: bytes, n: int, value: int) -> bytes:
 def bit_count(data: bytes) -> int:
     """``bit_count``: how many bits are set."""
     return int.from_bytes(data, "big").bit_count()
-
-
-def trim_bytes(data: bytes, what: bytes) -> bytes:
-    """``btrim``."""
-    return trimmed(data, what)
-
-
-def trim_bytes_left(data: bytes, what: bytes) -> bytes:
-    """``ltrim``."""
-    return trimmed(data, what, right=False)
-
-
-def trim_bytes_right(data: bytes, what: bytes) -> bytes:
-    """``rtrim``."""
-    return trimmed(data, what, left=False)
 
 
 def overlay_bytes(data: bytes, new: bytes, start: int, length: int | None = None) -> bytes:

@@ -33,6 +33,14 @@ UTC: Final = datetime.UTC
 _MOST_DAYS: Final = 8192
 _FIRST_DAY: Final = datetime.date(11, 1, 1).toordinal()
 """The decade of an earlier day may be out of range."""
+_MICROSECONDS_IN: Final = {
+    "microsecond": 1,
+    "millisecond": 1000,
+    "second": 10**6,
+    "minute": 60 * 10**6,
+    "hour": 3600 * 10**6,
+}
+_MONTHS_IN: Final = {"month": 1, "quarter": 3, "year": 12, "decade": 120, "century": 1200, "millennium": 12000}
 _OVERFLOW: Final = sqlstate.DATETIME_FIELD_OVERFLOW
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
@@ -42,7 +50,7 @@ def interval_part(field: str, value: Interval) -> Decimal:
     field = unit_name(field)
     years, months = truncated_divmod(value.months, 12)
     microseconds = value.microseconds
-    seconds = microseconds - truncated_divmod(microseconds, 60_000_000)[0] * 60_000_000
+    minutes, seconds = truncated_divmod(microseconds, 60_000_000)
     match field:
         case "microsecond":
             return Decimal(seconds)
@@ -51,9 +59,7 @@ def interval_part(field: str, value: Interval) -> Decimal:
         case "second":
             return Decimal(seconds).scaleb(-6, EXACT)
         case "minute":
-            return Decimal(
-                truncated_divmod(microseconds, 60_000_000)[0] - truncated_divmod(microseconds, 3_600_000_000)[0] * 60
-            )
+            return Decimal(truncated_divmod(minutes, 60)[1])
         case "hour":
             return Decimal(truncated_divmod(microseconds, 3_600_000_000)[0])
         case "day":
@@ -62,14 +68,8 @@ def interval_part(field: str, value: Interval) -> Decimal:
             return Decimal(months)
         case "quarter":
             return Decimal(truncated_divmod(months, 3)[0] + 1)
-        case "year":
-            return Decimal(years)
-        case "decade":
-            return Decimal(truncated_divmod(years, 10)[0])
-        case "century":
-            return Decimal(truncated_divmod(years, 100)[0])
-        case "millennium":
-            return Decimal(truncated_divmod(years, 1000)[0])
+        case "year" | "decade" | "century" | "millennium":
+            return Decimal(truncated_divmod(value.months, _MONTHS_IN[field])[0])
         case "epoch":
             # a year counts 365.25 days here, a month beyond years 30
             whole_seconds = years * 31_557_600 + (months * 30 + value.days) * 86400
@@ -85,21 +85,13 @@ _FIELDS_OF_MOMENTS: Final = frozenset({"dow", "doy", "isodow", "isoyear", "julia
 def trunc_interval(unit: str, value: Interval) -> Interval:
     """``date_trunc`` of an interval."""
     unit = unit_name(unit)
-    sizes = {
-        "microsecond": 1,
-        "millisecond": 1000,
-        "second": 1_000_000,
-        "minute": 60_000_000,
-        "hour": 3_600_000_000,
-    }
-    months = {"month": 1, "quarter": 3, "year": 12, "decade": 120, "century": 1200, "millennium": 12000}
-    if unit in sizes:
-        size = sizes[unit]
+    if unit in _MICROSECONDS_IN:
+        size = _MICROSECONDS_IN[unit]
         return Interval(value.months, value.days, truncated_divmod(value.microseconds, size)[0] * size)
     if unit == "day":
         return Interval(value.months, value.days)
-    if unit in months:
-        return Interval(truncated_divmod(value.months, months[unit])[0] * months[unit])
+    if unit in _MONTHS_IN:
+        return Interval(truncated_divmod(value.months, _MONTHS_IN[unit])[0] * _MONTHS_IN[unit])
     if unit == "week" or unit in ZONE_FIELDS:
         raise NotSupportedError(f'unit "{unit}" is not supported for type interval')
     raise DataError(f'unit "{unit}" not recognized for type interval', sqlstate=_INVALID)
@@ -113,11 +105,6 @@ def make_interval(
         raise interval_out_of_range()
     microseconds = (hours * 60 + mins) * 60_000_000 + round(secs * 1_000_000)
     return Interval(years * 12 + months, weeks * 7 + days, microseconds)
-
-
-def age(left: datetime.datetime, right: datetime.datetime) -> Interval:
-    """``age(left, right)``."""
-    return arithmetic.age(left, right)
 
 
 def age_today(today: datetime.datetime, value: datetime.datetime) -> Interval:

@@ -49,12 +49,8 @@ def sin_degrees(x: float) -> float:
     """``sind``."""
     if math.isnan(x):
         return x
-    turned, sign = _in_range(x), 1
-    if turned < 0:
-        turned, sign = -turned, -sign
-    if turned > 180:
-        turned, sign = 360 - turned, -sign
-    return sign * _sine(180 - turned if turned > 90 else turned)
+    angle, cosine, tangent = _first_quadrant(x)
+    return cosine * tangent * _sine(angle)
 
 
 def _first_quadrant(x: float) -> tuple[float, int, int]:

@@ -216,12 +216,9 @@ def typed_node(node: Any, t: Any) -> Any:
 def jsonb_to_scalar(document: Jsonb, name: str) -> Any:
     """A number or boolean out of a jsonb, for a cast to type `name`."""
     root = document.root
-    wants_number = name != "boolean"
-    if (
-        isinstance(root, bool)
-        if not wants_number
-        else (isinstance(root, (int, Decimal)) and not isinstance(root, bool))
-    ):
-        return Decimal(root) if wants_number else root
+    if name == "boolean" and isinstance(root, bool):
+        return root
+    if name != "boolean" and isinstance(root, (int, Decimal)) and not isinstance(root, bool):
+        return Decimal(root)
     found = documents.kind(document)
     raise DataError(f"cannot cast jsonb {found} to type {name}", sqlstate=_INVALID)

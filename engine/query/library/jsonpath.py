@@ -13,6 +13,7 @@ from datetime import date, time
 from decimal import Decimal, localcontext
 from typing import Any, Final
 
+from exdbsql.engine.query.ir.expressions import COMPARATORS
 from exdbsql.engine.query.library import jsonpath_datetimes as moments
 from exdbsql.engine.query.library.jsonpath_methods import apply_method, is_number
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_divide, numeric_modulo
@@ -194,7 +195,7 @@ class PathRun:
         _, op, left, right = node
         a = self._operand("left", op, left, current)
         b = self._operand("right", op, right, current)
-        yield _normal(_calculated(op, a, b))
+        yield Jsonb(_calculated(op, a, b)).root
 
     def _operand(self, side: str, op: str, node: Node, current: Any) -> Any:
         found = list(self._unwrapped(node, current))
@@ -303,39 +304,20 @@ def _calculated(op: str, a: Any, b: Any) -> Any:
         return a + b if op == "+" else a - b if op == "-" else a * b
 
 
-def _normal(number: Any) -> Any:
-    return Jsonb(number).root
-
-
 def _compared(op: str, a: Any, b: Any, uses_zone: bool) -> bool | None:
     if type(a) is type(b) and type(a) in (int, str):
-        return _ordered(op, a, b)
+        return COMPARATORS[op](a, b)
     if a is None or b is None:
         if a is None and b is None:
             return op in ("==", "<=", ">=")
         return op == "!="
     for classes in (bool, str, (int, Decimal)):
         if isinstance(a, classes) and isinstance(b, classes) and isinstance(a, bool) is isinstance(b, bool):
-            return _ordered(op, a, b)
+            return COMPARATORS[op](a, b)
     if isinstance(a, (date, time)) and isinstance(b, (date, time)):
         keys = moments.comparable(a, b, uses_zone=uses_zone)
-        return None if keys is None else _ordered(op, *keys)
+        return None if keys is None else COMPARATORS[op](*keys)
     return None
-
-
-def _ordered(op: str, a: Any, b: Any) -> bool:
-    match op:
-        case "==":
-            return bool(a == b)
-        case "!=":
-            return bool(a != b)
-        case "<":
-            return bool(a < b)
-        case "<=":
-            return bool(a <= b)
-        case ">":
-            return bool(a > b)
-    return bool(a >= b)
 
 
 def _starts(item: Any, beginning: Any) -> bool | None:
@@ -430,13 +412,3 @@ def jsonb_path_query_first(
     """``jsonb_path_query_first``: the first item."""
     found = _evaluated(document, path, variables, silent, uses_zone)
     return Jsonb.of_root(found[0]) if found else None
-
-
-def path_exists_operator(document: Jsonb, path: str) -> bool | None:
-    """``document @? path``: errors of the document are unknown."""
-    return jsonb_path_exists(document, path, None, True)
-
-
-def path_match_operator(document: Jsonb, path: str) -> bool | None:
-    """``document @@ path``."""
-    return jsonb_path_match(document, path, None, True)

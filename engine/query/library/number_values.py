@@ -110,11 +110,6 @@ def numeric_div(x: Decimal, y: Decimal) -> Decimal:
         return +(Decimal(x) // Decimal(y))
 
 
-def least_common_multiple(a: int, b: int) -> int:
-    """``lcm``."""
-    return math.lcm(a, b)
-
-
 def trim_scale(x: Decimal) -> Decimal:
     """``trim_scale``: without zeros at the end."""
     if not x.is_finite() or x == x.to_integral_value():

@@ -12,8 +12,13 @@ from exdbsql.engine.query.binder.definitions import bound_default
 from exdbsql.engine.query.binder.queries.select_list import expanded
 from exdbsql.engine.query.binder.scalars import records, rows, structures
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, null, python_call
-from exdbsql.engine.query.library.array_blocks import assigned_block, assigned_cell
-from exdbsql.engine.query.library.array_values import assigned_element, assigned_slice, element_at
+from exdbsql.engine.query.library.array_values import (
+    assigned_block,
+    assigned_cell,
+    assigned_element,
+    assigned_slice,
+    element_at,
+)
 from exdbsql.engine.query.library.jsonb_subscripts import assigned_member
 from exdbsql.engine.query.library.record_values import with_field
 from exdbsql.engine.query.semantics import operators

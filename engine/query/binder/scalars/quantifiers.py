@@ -1,9 +1,6 @@
 """Binds ``x op ANY (...)`` and ALL, of a subquery or an array, and IN of a subquery."""
 
-from collections.abc import Callable
 from dataclasses import replace
-from operator import eq, ge, gt, le, lt, ne
-from typing import Any, Final
 
 from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.routines import user_operators
@@ -11,6 +8,7 @@ from exdbsql.engine.query.binder.scalars import operator_calls, rows, structures
 from exdbsql.engine.query.functions.conversions import compared_as
 from exdbsql.engine.query.functions.signatures import is_extension_type
 from exdbsql.engine.query.ir.expressions import (
+    COMPARATORS,
     Call,
     Case,
     Column,
@@ -49,8 +47,6 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import is_polymorphic
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT, array_of
-
-_COMPARE: Final[dict[str, Callable[[Any, Any], Any]]] = {"==": eq, "!=": ne, "<": lt, "<=": le, ">": gt, ">=": ge}
 
 
 def bind(binder: ExpressionBinder, node: syntax.Quantified) -> Expr:
@@ -132,7 +128,7 @@ def _of_array(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, ite
         left = operators.resolved(context, node, left, element, COMPARE)
     a, b = operators.operand_types(context, node, op, left, Const(element, True, None))
     args = compared_as(left, a), compared_as(items, array_of(b))
-    function = _COMPARE[op]
+    function = COMPARATORS[op]
     names = (("quantified_array", arrays.quantified_array), (f"compare_{function.__name__}", function))
     template = f"quantified_array({{0}}, {{1}}, compare_{function.__name__}, {node.is_all})"
     return Call(BOOLEAN, True, f"{op} {'ALL' if node.is_all else 'ANY'}", template, args, strict=False, names=names)
