@@ -350,7 +350,7 @@ _METHODS: Final[Methods] = {
     syntax.InQuery: user_operators.built_in_only(_B.in_),
     syntax.Subquery: _B.subquery,
     syntax.Exists: _B.exists,
-    syntax.ArrayQuery: structures.array_query,
+    syntax.ArrayQuery: lambda binder, node: structures.array_of_query(binder, node.query),
     syntax.Array: structures.array,
     syntax.Case: user_operators.built_in_only(conditional.case),
     syntax.Cast: casts.cast,

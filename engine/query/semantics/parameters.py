@@ -24,11 +24,9 @@ def converter(slot: Slot) -> Converter | None:
     t = slot.type
     if t is None:
         return None
-    if slot.mode == ASSIGN:
+    if slot.mode == ASSIGN or not t.is_numeric:
         return t.coerce
-    if t.is_numeric:
-        return _comparable_number(t) if slot.mode == COMPARE else _exact_number(t)
-    return t.coerce
+    return _comparable_number(t) if slot.mode == COMPARE else _exact_number(t)
 
 
 def _comparable_number(t: SqlType) -> Converter:

@@ -85,9 +85,10 @@ def _inferred(
     if not expressions:
         found += [key for key in table.unique_keys if set(table.column_positions(key.columns)) == columns]
     for index in (one for one in context.dictionary.indexes_of(table.name) if one.unique):
-        matcher = Matcher(context, source.rel)
-        bound_parts = bound_index(table, index, context.dictionary)
-        matched = _matches(matcher, table, index, bound_parts, columns, expressions, conditions)
+        matcher, parts = Matcher(context, source.rel), bound_index(table, index, context.dictionary)
+        own = {table.column_index(part.name) for part in index.columns if part.expression is None}
+        matched = own == columns and _has_expressions(matcher, index, parts, expressions)
+        matched = matched and all(matcher.implies(conditions, wanted, parts.contexts[-1]) for wanted in parts.where)
         matcher.pin(matched=matched)
         if matched:
             found.append(index.as_key())
@@ -105,25 +106,13 @@ def _as_in_an_index(
     return padded_definition(context, expr, is_key=True)
 
 
-def _matches(
-    matcher: Matcher,
-    table: Table,
-    index: IndexDef,
-    bound: BoundIndex,
-    columns: set[int],
-    expressions: Sequence[Expr],
-    conditions: Sequence[Expr],
-) -> bool:
-    own = {table.column_index(part.name) for part in index.columns if part.expression is None}
+def _has_expressions(matcher: Matcher, index: IndexDef, bound: BoundIndex, expressions: Sequence[Expr]) -> bool:
+    """Whether the key of an index has exactly these expressions, in any order."""
     parts = [
         (unpadded_key(expr), context)
         for part, expr, context in zip(index.columns, bound.parts, bound.contexts[:-1], strict=True)
         if expr is not None and part.expression is not None
     ]
-    if own != columns or bool(parts) is not bool(expressions):
-        return False
     if not all(any(matcher.same(mine, part, context) for part, context in parts) for mine in expressions):
         return False
-    if not all(any(matcher.same(mine, part, context) for mine in expressions) for part, context in parts):
-        return False
-    return all(matcher.implies(conditions, wanted, bound.contexts[-1]) for wanted in bound.where)
+    return all(any(matcher.same(mine, part, context) for mine in expressions) for part, context in parts)

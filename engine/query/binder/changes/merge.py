@@ -4,7 +4,7 @@ from exdbsql.engine.query.binder.changes.assignments import values_of
 from exdbsql.engine.query.binder.changes.dml import ChangeBinder
 from exdbsql.engine.query.binder.queries.from_clause import FromBinder
 from exdbsql.engine.query.binder.queries.joins import made_optional
-from exdbsql.engine.query.ir.expressions import Column, Const, conjuncts
+from exdbsql.engine.query.ir.expressions import Column, conjuncts, true
 from exdbsql.engine.query.ir.plan import Derived, Join, OutputColumn, Plan, Values
 from exdbsql.engine.query.ir.statements import Merge, MergeWhen
 from exdbsql.engine.query.semantics.scope import Scope
@@ -44,10 +44,7 @@ def bind_merge(changes: ChangeBinder, node: syntax.Merge) -> Merge:
 
 def _marked(scope: Scope, source: Plan) -> tuple[Plan, Column]:
     """The source as the nullable side of a join, and a column that is NULL exactly where it has no row."""
-    rel, one_row = (
-        scope.context.new_rel(),
-        Values(((Const(BOOLEAN, False, True),),), (OutputColumn("marker", BOOLEAN, False),)),
-    )
+    rel, one_row = scope.context.new_rel(), Values(((true(),),), (OutputColumn("marker", BOOLEAN, False),))
     source = made_optional(scope, source, scope.relations, scope.sources)
     return Join("inner", source, Derived(rel, one_row, "marker", 1), ()), Column(BOOLEAN, True, rel, 0, "marker")
 

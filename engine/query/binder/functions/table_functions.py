@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from exdbsql.engine.query.binder.clause import ExpressionBinder
-from exdbsql.engine.query.binder.routines.routine_calls import output_name
 from exdbsql.engine.query.binder.scalars.casts import base_type
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan
@@ -102,7 +101,8 @@ class FunctionsInFrom:
             function = _Function(name, call, (OutputColumn(name, expr.type, expr.nullable),), is_scalar=True)
         if routine is not None:
             self.context.has_queries_in_from = True  # The planner may replace the call by its query.
-            function = replace(function, columns=(replace(function.columns[0], name=output_name(routine) or name),))
+            output = routine.outputs[0].name if len(routine.outputs) == 1 else ""  # It names the only column.
+            function = replace(function, columns=(replace(function.columns[0], name=output or name),))
             if definitions and (len(routine.outputs) > 1 or expr.known_type.is_composite):
                 which = "with OUT parameters" if routine.result == "record" else "returning a named composite type"
                 message = f"a column definition list is redundant for a function {which}"

@@ -88,9 +88,7 @@ class FromBinder:
         alias, rel = alias_of(node), self.context.new_rel()
         cte = self.queries.ctes.get(node.parts[0]) if len(node.parts) == 1 else None
         if cte is not None:
-            self.scope.add_item(node, alias, rel, cte.readable_columns(self.context, node))
-            self.context.has_queries_in_from = True
-            return cte.scan(rel, alias)
+            return cte.read(self.scope, node, alias, rel)
         if (transition := transition_table(self.scope, node, alias, rel)) is not None:
             return transition
         if node.parts[:-1] == (QUERY_OF,):

@@ -49,16 +49,14 @@ class CommonTable:
     is_materialized: bool | None = None
     definition: Plan | None = None
 
-    def readable_columns(self, context: StatementContext, node: syntax.TableRef) -> tuple[OutputColumn, ...]:
-        """The columns for a reference in FROM."""
+    def read(self, scope: Scope, node: syntax.TableRef, alias: str, rel: int) -> Plan:
+        """The plan of a reference in FROM, added to the scope."""
         if self.columns is None:
             message = f'WITH query "{node.parts[0]}" does not have a RETURNING clause'
-            raise context.error(node, message, sqlstate.FEATURE_NOT_SUPPORTED)
-        return self.columns
-
-    def scan(self, rel: int, alias: str) -> Plan:
-        """The plan node for a reference in FROM."""
-        width = len(self.columns or ())
+            raise scope.context.error(node, message, sqlstate.FEATURE_NOT_SUPPORTED)
+        scope.add_item(node, alias, rel, self.columns)
+        scope.context.has_queries_in_from = True
+        width = len(self.columns)
         return CteScan(rel, self.number, alias, width, self.table_rel, self.is_materialized, self.definition)
 
 

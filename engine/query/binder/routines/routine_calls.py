@@ -1,6 +1,5 @@
 """Binds the calls of the dictionary's functions and procedures: their arguments, defaults and results."""
 
-from collections.abc import Sequence
 from copy import copy
 from dataclasses import replace
 
@@ -153,9 +152,3 @@ def _default(binder: ExpressionBinder, text: str) -> Expr:
     except DatabaseError as error:
         error.position = error.statement = None
         raise
-
-
-def output_name(routine: Routine | None) -> str | None:
-    """The name that a function of single values gives its column in FROM."""
-    outputs: Sequence[str] = [one.name for one in routine.outputs] if routine else ()
-    return outputs[0] or None if len(outputs) == 1 else None

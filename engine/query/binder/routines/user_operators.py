@@ -136,16 +136,12 @@ def built_in_only(bind: Callable[[Any, Any], Expr]) -> Callable[[ExpressionBinde
 
     def checked(binder: ExpressionBinder, node: syntax.Expression) -> Expr:
         if binder.context.dictionary.routines:
-            _refuse_implied(binder, node)
+            for symbol, left, right in implied_operations(node):
+                if _names_with(binder, symbol) and not isinstance(left, syntax.Row):
+                    require_built_in(binder, symbol, binder.bind(left), binder.bind(right))
         return bind(binder, node)
 
     return checked
-
-
-def _refuse_implied(binder: ExpressionBinder, node: syntax.Expression) -> None:
-    for symbol, left, right in implied_operations(node):
-        if _names_with(binder, symbol) and not isinstance(left, syntax.Row):
-            require_built_in(binder, symbol, binder.bind(left), binder.bind(right))
 
 
 def _names_with(binder: ExpressionBinder, symbol: str) -> Names | None:

@@ -57,10 +57,11 @@ def constructor_fields(binder: ExpressionBinder, node: syntax.Row, target: SqlTy
             fields += [expr for _, expr in expanded]
         else:
             value = value_for(binder, part, kind)
-            value = value if kind is None else as_parent_row(binder.context.dictionary, value, kind)
-            fields.append(
-                value if value.type or kind is None else operators.resolved(binder.context, part, value, kind)
-            )
+            if kind is not None:
+                value = operators.typed(
+                    binder.context, part, as_parent_row(binder.context.dictionary, value, kind), kind
+                )
+            fields.append(value)
     return fields
 
 
@@ -91,7 +92,7 @@ def argument(binder: ExpressionBinder, node: syntax.Expression, function: str) -
         if (source := whole_rows.source_of(binder, node)) is not None:
             return whole_row(binder, node, source)
         if isinstance(node, syntax.Row) and node.is_explicit and function in ("to_json", "to_jsonb", "row_to_json"):
-            return of_fields(binder.context, constructor_fields(binder, node))
+            return constructor(binder, node)
     return binder.bind(node)
 
 

@@ -42,11 +42,6 @@ def array(binder: ExpressionBinder, node: syntax.Array) -> Expr:
     return array_of_elements(binder.context, node, [binder.bind(e) for e in node.elements])
 
 
-def array_query(binder: ExpressionBinder, node: syntax.ArrayQuery) -> Expr:
-    """``ARRAY(SELECT ...)``."""
-    return array_of_query(binder, node.query)
-
-
 def array_of_query(binder: ExpressionBinder, query: syntax.Query) -> Expr:
     """The values of a query's only column, as an array."""
     plan = binder.query(query)

@@ -21,8 +21,9 @@ from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.model.row_types import row_type, system_columns, system_table
 from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.table import Column as TableColumn
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import BIGINT, OID, SqlType
+from exdbsql.schema.types.sql_types import BIGINT, OID
 from exdbsql.schema.versioning.overrides import overridable
 
 _Reader = Callable[[Any], list[tuple[Any, ...]]]
@@ -53,18 +54,16 @@ def system_relation(scope: Scope, node: syntax.TableRef, alias: str, rel: int) -
     table = dictionary.tables.get(stored)
     if (table is not None and table.is_populated) or stored in dictionary.views:
         return None
-    columns: Sequence[tuple[str, SqlType]]
+    columns: Sequence[TableColumn]
     if table is not None:
-        oid, read = context.dictionary.oid_of.relation(stored), _unpopulated_reader(context.table(node).name)
-        columns = [(column.name, column.type) for column in table.columns]
+        read, columns = _unpopulated_reader(context.table(node).name), table.columns
     elif stored in dictionary.sequences:
-        oid, read = context.dictionary.oid_of.relation(stored), _sequence_reader(context, stored)
-        columns = [(column.name, column.type) for column in SEQUENCE_COLUMNS]
+        read, columns = _sequence_reader(context, stored), SEQUENCE_COLUMNS
     elif (system := _declared(stored, schema, parts[-1])) is not None:
         return _catalog_scan(scope, node, alias, rel, system)
     else:
         return None
-    _add(scope, node, alias, rel, oid, columns).schemas = (schema or "pg_catalog",)
+    _add(scope, node, alias, rel, dictionary.oid_of.relation(stored), columns).schemas = (schema or "pg_catalog",)
     return _scan(rel, parts[-1], len(columns), read)
 
 
@@ -80,7 +79,7 @@ def _catalog_scan(scope: Scope, node: syntax.TableRef, alias: str, rel: int, rel
     read = context.per_dictionary(f"reader {id(used)}", lambda known: CatalogReader(catalog.at(known), relation, used))
     if relation.is_restricted:
         context.requirements.append(Requirement(ObjectKey(relation.kind, stored), "SELECT"))
-    source = _add(scope, node, alias, rel, relation.oid, [(one.name, one.type) for one in system_columns(relation)])
+    source = _add(scope, node, alias, rel, relation.oid, system_columns(relation))
     source.schemas, source.used = (relation.schema,), used
     source.is_catalog = (relation.schema, relation.kind) == ("pg_catalog", "table")
     source.row_type = row_type(table) if (table := system_table(stored)) else None
@@ -92,12 +91,10 @@ def _catalog_scan(scope: Scope, node: syntax.TableRef, alias: str, rel: int, rel
     return _scan(rel, relation.name, len(relation.attributes), read)
 
 
-def _add(
-    scope: Scope, node: syntax.TableRef, alias: str, rel: int, oid: int, columns: Sequence[tuple[str, SqlType]]
-) -> Source:
+def _add(scope: Scope, node: syntax.TableRef, alias: str, rel: int, oid: int, columns: Sequence[TableColumn]) -> Source:
     """Add the columns to the scope. A row has its ``tableoid`` after them."""
     scope.context.made[f"tableoid {rel}"] = Column(OID, True, rel, len(columns), "tableoid")
-    outputs = [OutputColumn(name, t, True, (oid, number)) for number, (name, t) in enumerate(columns, 1)]
+    outputs = [OutputColumn(one.name, one.type, True, (oid, number)) for number, one in enumerate(columns, 1)]
     return scope.add_item(node, alias, rel, outputs)
 
 
