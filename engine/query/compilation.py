@@ -99,14 +99,14 @@ class PlanOwner(Protocol):
         """Plan the text of a generic plan with given parameter types."""
 
 
-def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Template | None:
+def compile_source(source: Source, catalog: Catalog, states: NameStates, planner: PlanOwner) -> Template | None:
     """The plan of a text; None for a sample that cannot stand for its statement."""
     with recorded_names() as names:
-        planned = _plan(source, states.definitions, states.names, planner)
+        planned = _plan(source, catalog, states.names, planner)
     placeholders, context, bound, statistics = planned
     if not literal_lists.are_bound(context):
         return None
-    dependencies = PlanDependencies(states, names.union(context.tables), _changed(bound))
+    dependencies = PlanDependencies(states, catalog.tables, names.union(context.tables), _changed(bound))
     # The statement may outlive these definitions, so it must not refer to them.
     database = dependencies.definitions
     count = len(context.literals)

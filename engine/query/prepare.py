@@ -31,7 +31,7 @@ from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.prepared import Bound, PreparedStatement, ResultColumn
 from exdbsql.engine.query.semantics.code_cache import CodeCache
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes
-from exdbsql.engine.query.semantics.plan_dependencies import NameStates, PlanDependencies
+from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies, name_states
 from exdbsql.engine.query.semantics.plan_shapes import CACHED_SHAPES, LastingShapes, Shape, ShapeKey, make_room
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.query.storage_compiler import COMPILER
@@ -39,7 +39,7 @@ from exdbsql.engine.query.templates import Template
 from exdbsql.engine.txn.routine_host import Variable, Variables
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
+from exdbsql.schema.model.search_path import DEFAULT_PATH, SearchPath
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -203,8 +203,8 @@ class _Plans:
 
     def __init__(self, database: Catalog, planner: Planner) -> None:
         self.database = database
-        self.visible = Names(database.dictionary, planner.path)
-        self._states = NameStates(database, self.visible)
+        self._states = name_states(database.dictionary, planner.path)
+        self.visible = self._states.names
         self._planner = planner.shared
         self._lasting: LastingShapes[Template] = planner.shared.lasting
         self._texts: dict[str, Bound] = {}
@@ -221,7 +221,7 @@ class _Plans:
 
     def holds(self, dependencies: PlanDependencies) -> bool:
         """Whether a plan is valid for these definitions."""
-        return dependencies.hold(self.database, self._states)
+        return dependencies.hold(self._states, self.database.tables)
 
     def prepare(self, sql: str, types: ParameterTypes = ()) -> Bound:
         """As :meth:`Planner.prepare`."""
@@ -317,7 +317,7 @@ class _Plans:
             return None
         source = Source(layout.sample_text(values), types, layout, values.copy())
         try:
-            sample = deeply(partial(compile_source, source, self._states, self._planner))
+            sample = deeply(partial(compile_source, source, self.database, self._states, self._planner))
         except (ProgrammingError, NotSupportedError, DataError):  # The text has the right position.
             return None
         if sample is None:
@@ -355,7 +355,7 @@ class _Plans:
         return plans
 
     def _compile(self, source: Source) -> Template:
-        template = deeply(partial(compile_source, source, self._states, self._planner))
+        template = deeply(partial(compile_source, source, self.database, self._states, self._planner))
         assert template is not None
         return template
 

@@ -108,6 +108,7 @@ class PreparedStatement:
         sample: the statement whose plan it runs, if it stands for one length of a list of parameters.
         size_bytes: an estimate of the memory that it takes, without further variants.
         plan_for: plans it anew for an execution, or for any values. Nothing is cached.
+        derived: what higher layers have computed from this statement alone.
     """
 
     kind: str
@@ -150,6 +151,7 @@ class PreparedStatement:
     procedure: RoutineCall | None = None
     sample: PreparedStatement | None = field(repr=False, default=None)
     plan_for: Callable[[Execution | None], FreshPlan] | None = field(repr=False, default=None)
+    derived: dict[object, Any] = field(repr=False, default_factory=dict, init=False, compare=False)
 
     @property
     def source(self) -> str:

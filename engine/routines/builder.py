@@ -92,6 +92,7 @@ class Builder:
         self.context = ""
         self.is_valid = True
         self._depth = 0
+        self._deferred: dict[object, ExpressionCode] = {}
         self._read: set[Variable] = set()
 
     # lines
@@ -279,7 +280,9 @@ class Builder:
     def _bound(self, sql: Sql, declared: SqlType | None) -> Simple | None:
         if sql not in self.facts.bound:
             self.facts.bound[sql] = None
-            if not self.defers and not any(one.variable.is_dynamic for one in sql.mentions):
+            # A deferred expression would copy an array after each change of an element.
+            defers = self.defers and not any(_is_plain_array(one.variable.type) for one in sql.mentions)
+            if not defers and not any(one.variable.is_dynamic for one in sql.mentions):
                 environment = self.environment
                 variables = VisibleVariables(sql, environment.on_conflict)
                 with suppress(Error):  # It is an error only if the expression is reached.
@@ -291,7 +294,9 @@ class Builder:
     def _expression(self, sql: Sql, declared: SqlType | None, mode: str) -> Code:
         simple = self._bound(sql, declared)
         if simple is None:
-            site = self.site(Expression, code=ExpressionCode(self.environment.casts, sql, declared))
+            if (key := (sql.text, sql.shown, sql.scope, declared)) not in self._deferred:
+                self._deferred[key] = ExpressionCode(self.environment.casts, sql, declared)
+            site = self.site(Expression, code=self._deferred[key])
             return Code(f"{site}.run(txn, {self.inputs(sql)})", declared is not None)
         return self._inlined(sql, simple, simple.expr, declared, mode)
 

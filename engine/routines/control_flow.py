@@ -89,7 +89,7 @@ class ControlFlow:
         if not node.label.is_used:
             self._protected(node)
             return
-        with self._loop("while True", node.label):
+        with self._loop("while True", node):
             self._protected(node)
             builder.add("break")
         self._pass_on()
@@ -164,13 +164,14 @@ class ControlFlow:
     # loops
 
     @contextmanager
-    def _loop(self, head: str, label: nodes.Label) -> Iterator[None]:
+    def _loop(self, head: str, node: nodes.Block | nodes.Loop) -> Iterator[None]:
         """A Python loop. `_pass_on` must follow it."""
-        self._loops.append((label, {}))
+        self._loops.append((node.label, {}))
         defers = self._builder.defers
         with self._builder.block(head):
-            if label.is_loop:
-                self._builder.defers = False
+            if node.label.is_loop:
+                # Beside EXECUTE, the call of a deferred expression costs little.
+                self._builder.defers &= any(map(_is_dynamic, node.body))
                 self._builder.add("txn.count_step()" if self._builder.environment.counts_steps else YIELD_LINE)
             yield
         self._builder.defers = defers
@@ -196,7 +197,7 @@ class ControlFlow:
 
     def _while(self, node: nodes.While) -> None:
         builder = self._builder
-        with self._loop("while True", node.label):  # Python 3.11 optimizes only loops that jump back unconditionally.
+        with self._loop("while True", node):  # Python 3.11 optimizes only loops that jump back unconditionally.
             if node.condition is not None:
                 builder.add(f"if not {builder.condition(node.condition)}: break")
             self.body(node.body)
@@ -212,7 +213,7 @@ class ControlFlow:
             node.variable, values["upper bound" if node.is_reverse else "lower bound"]._replace(nullable=False)
         )
         head = len(builder.lines)
-        with self._loop(f"for {builder.local(node.variable)} in {numbers}", node.label):
+        with self._loop(f"for {builder.local(node.variable)} in {numbers}", node):
             self.body(node.body)
         lines = builder.lines
         if YIELD_LINE in lines[head + 1] and not any(map(_CALL.search, lines[head + 2 :])):
@@ -226,7 +227,7 @@ class ControlFlow:
         count, rows = commands.counted_pair(commands.run(node.query, results.Loop(commands.targets(node.targets))))
         with builder.block(f"if not {count}"):
             commands.store_row(node.targets, rows)
-        with self._loop(f"for {row} in {rows} if {count} else ()", node.label):
+        with self._loop(f"for {row} in {rows} if {count} else ()", node):
             commands.store_row(node.targets, row)
             self.body(node.body)
         builder.add(f"{commands.host}.end_loop()")
@@ -242,7 +243,7 @@ class ControlFlow:
         opened = builder.call(results.cursor_rows, commands.host, "txn", builder.local(cursor), targets)
         with (
             builder.block(f"with {opened} as {rows}"),
-            self._loop(f"for {builder.local(node.variable)} in {rows}", node.label),
+            self._loop(f"for {builder.local(node.variable)} in {rows}", node),
         ):
             builder.add(f"{has_rows} = True")
             self.body(node.body)
@@ -258,7 +259,7 @@ class ControlFlow:
         items = builder.kept(
             builder.call(parts.items, casts, "txn", array, str(node.slice), builder.constant(declared))
         )
-        with self._loop(f"for {item} in {items}", node.label):
+        with self._loop(f"for {item} in {items}", node):
             if len(targets) == 1:
                 builder.store(targets[0], Code(item))
             else:
@@ -268,6 +269,10 @@ class ControlFlow:
             self.body(node.body)
         self._commands.set_found(f"bool({items})")
         self._pass_on()
+
+
+def _is_dynamic(statement: nodes.Statement) -> bool:
+    return isinstance(statement, nodes.Execute) and isinstance(statement.query, nodes.Dynamic)
 
 
 def _numbers(is_reverse: bool, first: int, last: int, step: int = 1) -> range:

@@ -5,6 +5,7 @@ each shape.
 """
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from operator import itemgetter
 from typing import Any, Final
 
@@ -12,6 +13,7 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.query.ir.expressions import Call, Expr, Param
 from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.query.semantics.code_cache import CodeCache
+from exdbsql.engine.query.semantics.plan_dependencies import NameStates, PlanDependencies, name_states
 from exdbsql.engine.routines.casts import Casts, RowFunction, function_of, input_at
 from exdbsql.engine.routines.errors import add_context, fail
 from exdbsql.engine.routines.inputs import (
@@ -25,7 +27,7 @@ from exdbsql.engine.routines.inputs import (
 )
 from exdbsql.engine.routines.narrowing import narrowed
 from exdbsql.engine.routines.results import Finish, Loop, ResultRows, SingleValue
-from exdbsql.engine.txn.routine_host import Variable, Variables
+from exdbsql.engine.txn.routine_host import NestedStatement, Variable, Variables
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error
@@ -43,6 +45,9 @@ _MAX_PREPARED: Final = 32
 _REFUSALS: Final = (" in PL/pgSQL", "transaction commands is not implemented")
 """The ends of the messages with which the host refuses a kind of statement. These errors do not quote it."""
 
+_BoundCode = tuple[Simple | None, RowFunction | None]
+"""The bound expression if it reads no table, and its function if it needs no statement."""
+
 
 class Embedded:
     """A statement. ``run(txn, inputs)`` returns what `finish` makes of its outcome.
@@ -54,7 +59,16 @@ class Embedded:
         self._sites, self._sql, self._finish, self._row_limit = sites, sql, finish, row_limit
         self._records = sql.records
         self._by_shapes: dict[tuple[Shape | None, ...], RowFunction] = {}
+        self._statement: NestedStatement | None = None
         self.run: RowFunction = self._select
+
+    def revalidate(self, states: NameStates) -> bool:
+        """Whether preparing it now would give the same. Only the latest preparation is known.
+
+        Without `finish`, a lack of privileges must be found by preparing it, or the error would not quote it.
+        """
+        has_one_form = len(self._by_shapes) == 1 and self._finish is not None
+        return has_one_form and (self._statement is None or self._statement.revalidate())
 
     def _select(self, txn: Transaction, inputs: Row) -> Any:
         shapes = tuple(None if inputs[at] is None else inputs[at].shape for at in self._records)
@@ -63,6 +77,7 @@ class Embedded:
             try:
                 function = self._prepared(VisibleVariables(self._sql, self._sites.environment.on_conflict, shapes))
             except Error as error:
+                self._by_shapes.clear()
                 _attribute(error, self._sql.text, self._sql.shown)
                 raise
             _keep(self._by_shapes, shapes, function)
@@ -73,7 +88,8 @@ class Embedded:
 
     def _prepared(self, variables: VisibleVariables) -> RowFunction:
         variables.row_limit = self._row_limit
-        return _statement(self._sites, self._sql.text, variables, self._sql.shown, self._finish)
+        self._statement, function = _statement(self._sites, self._sql.text, variables, self._sql.shown, self._finish)
+        return function
 
 
 class ExpressionCode:
@@ -83,11 +99,11 @@ class ExpressionCode:
         self.sql, self.finish = sql, SingleValue(casts, declared, sql)
         self._casts, self._declared, self._cache = casts, declared, CodeCache(_MAX_PREPARED)
 
-    def get(self, variables: VisibleVariables, names: Names) -> tuple[Simple | None, RowFunction | None]:
-        """The bound expression if it reads no table, and its function if it needs no statement."""
-        return self._cache.get(tuple(variables.shapes.values()), names, lambda: self._compiled(variables, names))
+    def get(self, variables: VisibleVariables, names: Names) -> tuple[PlanDependencies, _BoundCode]:
+        """The code for the present shapes of the variables, after its dependencies."""
+        return self._cache.get(tuple(variables.shapes.values()), names, partial(self._compiled, variables))
 
-    def _compiled(self, variables: VisibleVariables, names: Names) -> tuple[Simple | None, RowFunction | None]:
+    def _compiled(self, variables: VisibleVariables, names: Names) -> _BoundCode:
         try:
             simple = bind_simple(self.sql, variables, names, self._declared)
         except Error as error:
@@ -107,7 +123,9 @@ class ExpressionCode:
             return Call(expr.type, True, "field", f"{{0}}.values[{field}]", (input_at(position, expr.type, False),))
 
         value = self._casts.expression(rewrite(simple.expr, from_inputs), self._declared)
-        return simple, function_of(narrowed(value, ()).expr, names.dictionary)
+        function = function_of(narrowed(value, ()).expr, names.dictionary)
+        is_folded = simple.is_independent and not (simple.uses or may_be_inlined(simple))
+        return simple, _with_context(function, self.sql.shown) if is_folded else function
 
 
 class Expression(Embedded):
@@ -116,14 +134,23 @@ class Expression(Embedded):
     def __init__(self, sites: Sites, code: ExpressionCode) -> None:
         super().__init__(sites, code.sql, code.finish)
         self._code = code
+        self._dependencies: PlanDependencies | None = None
+
+    def revalidate(self, states: NameStates) -> bool:
+        needed = self._dependencies
+        return bool(needed and needed.path == states.names.path and needed.hold(states, {})) and super().revalidate(
+            states
+        )
 
     def _prepared(self, variables: VisibleVariables) -> RowFunction:
         sites, sql, names = self._sites, self._sql, self._sites.host.names()
-        simple, function = self._code.get(variables, names)
+        self._dependencies, (simple, function) = self._code.get(variables, names)
         if simple is None or function is None:
-            return _statement(sites, sql.text, variables, sql.shown if simple is None else "", self._finish)
+            shown = sql.shown if simple is None else ""
+            self._statement, function = _statement(sites, sql.text, variables, shown, self._finish)
+            return function
         if simple.is_independent:
-            return function if simple.uses or may_be_inlined(simple) else _with_context(function, sql.shown)
+            return function
         sites.host.prepare(sql.text, variables, read_only=sites.environment.is_read_only)  # checks the privileges
 
         def while_current(txn: Transaction, inputs: Row) -> Any:
@@ -174,7 +201,7 @@ class Dynamic:
         shown = f'SQL statement "{text}"'
         try:
             function = (
-                None if _is_select_into(part) else _statement(self._sites, part, Parameters(types), shown, finish)
+                None if _is_select_into(part) else _statement(self._sites, part, Parameters(types), shown, finish)[1]
             )
         except Error as error:
             _attribute(error, part, shown)
@@ -185,7 +212,18 @@ class Dynamic:
         return function
 
 
-def _statement(sites: Sites, text: str, variables: Variables, shown: str, finish: Finish | None) -> RowFunction:
+def discard_outdated(sites: Sites) -> None:
+    """Discard the sites that DDL may have outdated. They are made again when they are reached."""
+    names = sites.host.names()
+    states = name_states(names.dictionary, names.path)
+    for number, site in list(sites.items()):
+        if not (isinstance(site, Embedded) and site.revalidate(states)):
+            del sites[number]
+
+
+def _statement(
+    sites: Sites, text: str, variables: Variables, shown: str, finish: Finish | None
+) -> tuple[NestedStatement, RowFunction]:
     is_dynamic = isinstance(variables, Parameters)
     statement = sites.host.prepare(text, variables, read_only=sites.environment.is_read_only, is_dynamic=is_dynamic)
     uses, pick = statement.uses, _picker(statement.uses)
@@ -207,7 +245,7 @@ def _statement(sites: Sites, text: str, variables: Variables, shown: str, finish
             raise
         return finish(txn, statement, outcome, values)
 
-    return run_embedded
+    return statement, run_embedded
 
 
 def _picker(uses: Sequence[Variable]) -> Callable[[Row], Row]:

@@ -1,13 +1,13 @@
 """Compiles and validates routines, trigger functions and DO blocks in PL/pgSQL.
 
 A body in PL/pgSQL becomes one Python function, whose code all sessions share (`RoutineHost.shared`). A session links
-it to its own host and `Sites`, which hold the prepared statements. It links it again after any DDL.
+it to its own host and `Sites`, which hold the prepared statements. After DDL, it keeps those that are still valid.
 
-A call reaches only a part of a long body. Outside its loops, each expression is therefore compiled when it is first
-reached. After `FREQUENT_CALLS`, the routine is compiled whole, like a short one.
+A call reaches only a part of a long body, so each of its expressions is compiled when it is first reached. A loop is
+compiled whole, like a short body, unless each iteration runs an EXECUTE.
 """
 
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, MutableMapping, Sequence
 from decimal import getcontext
 from functools import partial
 from itertools import count
@@ -21,6 +21,7 @@ from exdbsql.engine.routines.builder import Builder, Code, Facts
 from exdbsql.engine.routines.casts import Casts
 from exdbsql.engine.routines.commands import ROW_COUNT, Commands
 from exdbsql.engine.routines.control_flow import JUMP, ControlFlow
+from exdbsql.engine.routines.embedded import discard_outdated
 from exdbsql.engine.routines.inputs import Environment, Sites
 from exdbsql.engine.routines.returns import RESULTS, Result, Returns
 from exdbsql.engine.routines.validation import check_row_versions, check_signature, check_syntax, positions_in
@@ -46,7 +47,6 @@ Setting = Callable[[str], str]
 
 LONG_BODY: Final = 1000
 """In characters."""
-FREQUENT_CALLS: Final = 200
 
 _DEFAULTS: Final = {"plpgsql.variable_conflict": "error", "plpgsql.print_strict_params": "off"}
 _INLINE: Final = Routine("inline_code_block", "procedure", language="plpgsql")
@@ -73,7 +73,6 @@ class _Options(NamedTuple):
     variable_conflict: str
     print_strict_params: str
     counts_steps: bool
-    defers: bool
 
 
 class _Compiled(NamedTuple):
@@ -85,10 +84,13 @@ class _Compiled(NamedTuple):
     makers: Sequence[Callable[[Sites], Any]]
     function_for: Callable[[RoutineHost, Sites], Callable[..., Any]]
 
-    def link(self, host: RoutineHost) -> Callable[..., Any]:
-        """The function for a session and its present definitions."""
+    def link(self, host: RoutineHost, linked: MutableMapping[object, Sites]) -> Callable[..., Any]:
+        """The function for a session and its present definitions. `linked` keeps its sites."""
         check_command = check_row_versions(host, self.routine, self.body, self.environment.program.block)
-        return self.function_for(host, Sites(self.makers, self.environment, host, check_command))
+        sites = linked.setdefault(self.function_for, Sites(self.makers, self.environment, host, check_command))
+        sites.check_command = check_command
+        discard_outdated(sites)
+        return self.function_for(host, sites)
 
 
 def compile_routine(call: RoutineCall, host: RoutineHost, setting: Setting | None) -> RoutineFunction:
@@ -97,7 +99,7 @@ def compile_routine(call: RoutineCall, host: RoutineHost, setting: Setting | Non
     if routine.result == TRIGGER.name:
         context = compilation_context(bare_name(routine.name), 1)
         raise NotSupportedError("trigger functions can only be called as triggers", context=context)
-    return _linked(call, routine, partial(_routine_frame, call), _options(routine.body, host, setting), host)
+    return _linked(call, routine, partial(_routine_frame, call), _options(host, setting), host)
 
 
 def _routine_frame(call: RoutineCall) -> "_Frame":
@@ -112,7 +114,7 @@ def compile_block(body: str, host: RoutineHost, setting: Setting) -> Callable[[T
     """Compile the body of DO."""
     frame = _Frame(_INLINE, (), VOID)
     frame.heading = frame.heading._replace(is_procedure=False)
-    return frame.compile(body, host.names(), _options(body, host, setting), _INLINE.name, check_syntax).link(host)
+    return frame.compile(body, host.names(), _options(host, setting), _INLINE.name, check_syntax).link(host, {})
 
 
 def compile_trigger(call: TriggerCall, host: RoutineHost, setting: Setting) -> TriggerFunction:
@@ -120,7 +122,7 @@ def compile_trigger(call: TriggerCall, host: RoutineHost, setting: Setting) -> T
     routine, oid = call.routine, host.names().dictionary.oid_of.relation(call.trigger.relation)
     assert routine is not None
     frame = partial(_trigger_frame, call, routine, oid)
-    return _linked((call, oid), routine, frame, _options(routine.body, host, setting), host)
+    return _linked((call, oid), routine, frame, _options(host, setting), host)
 
 
 def _trigger_frame(call: TriggerCall, routine: Routine, oid: int) -> "_Frame":
@@ -151,21 +153,17 @@ def _linked(
 ) -> Callable[..., Any]:
     """The function for a session. `key` identifies the frame."""
 
-    def whole(sites: Sites) -> Callable[..., Any]:
-        return _linked(key, routine, frame, options._replace(defers=False), sites.host)
-
     def compiled(names: Names) -> _Compiled:
-        made = frame()
-        made.successor = whole if options.defers else None
-        return made.compile(routine.body, names, options, _title(routine, names))
+        return frame().compile(routine.body, names, options, _title(routine, names))
 
-    return host.shared((key, options), _CODE_BYTES + _CHARACTER_BYTES * len(routine.body), compiled).link(host)
+    return host.shared((key, options), _CODE_BYTES + _CHARACTER_BYTES * len(routine.body), compiled).link(
+        host, host.linked
+    )
 
 
-def _options(body: str, host: RoutineHost, setting: Setting | None) -> _Options:
+def _options(host: RoutineHost, setting: Setting | None) -> _Options:
     conflict, prints = map(setting or _DEFAULTS.__getitem__, _DEFAULTS)
-    is_isolated = getattr(host, "counts_steps", False)
-    return _Options(conflict, prints, is_isolated, len(body) > LONG_BODY and not is_isolated)
+    return _Options(conflict, prints, getattr(host, "counts_steps", False))
 
 
 def validate_routine(routine: Routine, names: Names, statement: str) -> None:
@@ -196,7 +194,6 @@ class _Frame:
         inputs: the variables that are the arguments of the Python function.
         present: those among them that are never NULL.
         initial: the values of the others.
-        successor: makes the function that takes over after `FREQUENT_CALLS`.
     """
 
     def __init__(
@@ -206,7 +203,6 @@ class _Frame:
         self.inputs: list[Variable] = []
         self.present: Sequence[Variable] = ()
         self.initial: dict[Variable, Any] = {self.found: False}
-        self.successor: Callable[[Sites], Callable[..., Any]] | None = None
         named, outputs = {}, []
         for number, (argument, kind) in enumerate(zip(routine.arguments, types, strict=True), 1):
             variable = Variable(argument.name or f"${number}", _variable_type(kind))
@@ -246,7 +242,7 @@ class _Frame:
         facts = Facts()
         for passes in count():
             facts.is_pessimistic = passes >= _OPTIMISTIC_PASSES
-            builder = Builder(environment, names, facts, options.defers)
+            builder = Builder(environment, names, facts, len(body) > LONG_BODY and not options.counts_steps)
             with builder.block(f"def link({builder.host}, {builder.sites})"):
                 self._generate(builder, f"PL/pgSQL function {title}")
                 builder.add("return routine")
@@ -263,9 +259,6 @@ class _Frame:
         returns = Returns(commands, self.result, title)
         arguments = ", ".join(["txn", *map(builder.local, self.inputs)])
         with builder.block(f"def routine({arguments})"):
-            if self.successor is not None:
-                with builder.block(f"if {builder.call(next, builder.constant(count()))} >= {FREQUENT_CALLS}"):
-                    builder.add(f"return {builder.site(self.successor)}({arguments})")
             with builder.block("if type(getcontext()) is not NumericContext"):
                 builder.add(f"return {builder.call(in_numeric_context, 'routine', arguments)}")
             builder.add(f"{JUMP} = {ROW_COUNT} = 0")

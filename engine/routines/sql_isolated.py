@@ -105,6 +105,7 @@ class _Host:
 
     def __init__(self, routines: _Routines, dictionary: Dictionary, routine: Routine) -> None:
         self.function = routines.function
+        self.linked: dict[object, Any] = {}
         self._planner = Planner(Definitions(dictionary, {}), path=own_path(routine))
 
     def names(self) -> Names:
@@ -158,3 +159,6 @@ class _Statement:
         self.record = record_shape(bound.statement.columns or ())
         self.columns = self.record.attributes
         self.run = bound.statement.call
+
+    def revalidate(self) -> bool:
+        return True

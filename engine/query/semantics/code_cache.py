@@ -3,8 +3,7 @@
 from collections.abc import Callable, Hashable
 from typing import Any, TypeVar
 
-from exdbsql.engine.mvcc.tables.catalog import Definitions
-from exdbsql.engine.query.semantics.plan_dependencies import NameStates, PlanDependencies, recorded_names
+from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies, name_states, recorded_names
 from exdbsql.engine.query.semantics.plan_shapes import make_room
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.values import date_style
@@ -19,16 +18,13 @@ class CodeCache:
         self._limit = limit
         self._entries: dict[Hashable, tuple[PlanDependencies, Any]] = {}
 
-    def get(self, key: Hashable, names: Names, compiled: Callable[[], T]) -> T:
-        """The result of `compiled`, which must depend only on the key and on what it looks up in `names`."""
-        key = key, names.path, date_style.current.get()
-        states: NameStates | None = names.dictionary.cache.get(NameStates)
-        if states is None or states.names.path != names.path:
-            states = names.dictionary.cache[NameStates] = NameStates(Definitions(names.dictionary, {}), names)
-        entry: tuple[PlanDependencies, T] | None = self._entries.get(key)
-        if entry is None or not entry[0].hold(states.definitions, states):
+    def get(self, key: Hashable, names: Names, compiled: Callable[[Names], T]) -> tuple[PlanDependencies, T]:
+        """The dependencies and the result of `compiled`, which must use only the key and the names that it looks up."""
+        key, states = (key, names.path, date_style.current.get()), name_states(names.dictionary, names.path)
+        entry = self._entries.get(key)
+        if entry is None or not entry[0].hold(states, {}):
             with recorded_names() as needed:
-                code = compiled()
+                code = compiled(states.names)
             make_room(self._entries, self._limit)
-            entry = self._entries[key] = PlanDependencies(states, needed, ()), code
-        return entry[1]
+            entry = self._entries[key] = PlanDependencies(states, {}, needed, ()), code
+        return entry

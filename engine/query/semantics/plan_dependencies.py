@@ -5,25 +5,35 @@ candidates earlier in the search path. It also depends on what these objects nam
 its foreign keys reach. A partitioned table needs all its partitions, and a partition the bounds under its ancestors.
 The system catalogs are data, and no dependency (:mod:`exdbsql.engine.query.ir.per_dictionary`).
 
+A plan is valid while these names have the states that it has recorded. The states pass from one dictionary to the next,
+except those that their difference concerns. Checking a plan after unrelated DDL therefore examines no definition.
+
 Any DDL outdates the few plans that record `ALL_NAMES`: those with ``satisfies_hash_partition``, some literals of
 regrole and regnamespace, a table's expression that reads the catalogs, or a user's object with a built-in name.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from typing import TypeVar
+from typing import Final, TypeVar
 
-from exdbsql.engine.mvcc.tables.catalog import Catalog, Definitions
+from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import ConflictError, Error
 from exdbsql.schema.model.access import SUPERUSER, VIEW_OPTIONS, ObjectKey, database_key, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_references import keys_from_rows, keys_to_rows
 from exdbsql.schema.model.partition_tree import ancestors_of, partitions_of, subtree_of
-from exdbsql.schema.model.search_path import ALL_NAMES, Names, looked_up, note_names
+from exdbsql.schema.model.parts import changed_entries, parts_of
+from exdbsql.schema.model.search_path import ALL_NAMES, Names, SearchPath, looked_up, note_names
 from exdbsql.schema.model.table import ONLY_CHECKS
 
 T = TypeVar("T")
+
+_KEPT_PATHS: Final = 1024
+_KEPT_STATES: Final = 4096
+_NEAR_VERSIONS: Final = 32
+"""The difference of two dictionaries that are further apart costs more than new states."""
+_NAMED_PARTS: Final = ("tables", "indexes", "sequences", "views", "types", "routines", "triggers", "policies")
 
 
 @contextmanager
@@ -38,34 +48,67 @@ def recorded_names() -> Iterator[set[str]]:
         note_names(*names)
 
 
-class NameStates:
-    """What plans may have built in about the names of one set of definitions. Each name is examined once."""
+class NameStates(dict[str, tuple[object, ...]]):
+    """What plans may have built in about each name, for one dictionary and search path. It is filled on demand."""
 
-    def __init__(self, definitions: Catalog, names: Names) -> None:
-        self.definitions, self.names, self.visible = definitions, names, _visible(names)
-        self._states: dict[str, tuple[object, ...]] = {}
-        self._oid_of = definitions.dictionary.oid_of
+    def __init__(self, names: Names) -> None:
+        self.names, self.visible = names, _visible(names)
         self._references: dict[str, set[str]] = {}
 
-    def of(self, name: str) -> tuple[object, ...]:
-        """The state of a name."""
-        if (state := self._states.get(name)) is None:
-            dictionary, user = self.definitions.dictionary, self.names.path.user
-            routines, access = dictionary.routines.get(name), dictionary.access
-            state = self._states[name] = (
-                _state(self.definitions, self.names, name),
-                routines,
-                [(self._oid_of.routine(one), access.acl(one.key).owner) for one in routines or ()],
-                self._oid_of.owner_seed(name),
-                user == SUPERUSER or access.allows(user, schema_key(name), "USAGE"),
-            )
+    def __missing__(self, name: str) -> tuple[object, ...]:
+        dictionary, user = self.names.dictionary, self.names.path.user
+        routines, access, oid_of = dictionary.routines.get(name), dictionary.access, dictionary.oid_of
+        state = self[name] = (
+            _state(self.names, name),
+            routines,
+            [(oid_of.routine(one), access.acl(one.key).owner) for one in routines or ()],
+            oid_of.owner_seed(name),
+            user == SUPERUSER or access.allows(user, schema_key(name), "USAGE"),
+        )
         return state
 
     def with_references(self, name: str) -> set[str]:
         """The name, and those that its object's types, expressions and queries use."""
         if (found := self._references.get(name)) is None:
-            found = self._references[name] = _with_references(self.definitions.dictionary, {name})
+            found = self._references[name] = _with_references(self.names.dictionary, {name})
         return found
+
+
+def name_states(dictionary: Dictionary, path: SearchPath) -> NameStates:
+    """The states for a dictionary. They start with the unchanged ones of the dictionary that was asked for last."""
+    latest: dict[SearchPath, NameStates] = dictionary.shared_cache.setdefault("name states", {})
+    earlier = latest.get(path)
+    if earlier is not None and earlier.names.dictionary is dictionary:
+        return earlier
+    states = NameStates(Names(dictionary, path))
+    if earlier and len(earlier) < _KEPT_STATES:
+        before, after, changed = dictionary.shared_cache.get("changed names", (None, None, None))
+        if before is not earlier.names.dictionary or after is not dictionary:  # Other paths need the same pair.
+            changed = _changed_names(earlier.names.dictionary, dictionary)
+            dictionary.shared_cache["changed names"] = earlier.names.dictionary, dictionary, changed
+        if changed is not None:
+            states.update(earlier)
+            for name in states.keys() & changed:
+                del states[name]
+    if len(latest) >= _KEPT_PATHS:
+        latest.clear()
+    latest[path] = states
+    return states
+
+
+def _changed_names(before: Dictionary, after: Dictionary) -> set[str] | None:
+    """At least the names whose states differ between two dictionaries. None stands for all names."""
+    if abs(after.version - before.version) > _NEAR_VERSIONS:
+        return None
+    names = set()
+    for part, key, _, _ in changed_entries(parts_of(before), parts_of(after)):
+        if part in _NAMED_PARTS:
+            names.add(key)
+        elif part != "comments" and (part != "objects" or key.kind in ("schema", "database")):
+            return None
+        for side in (before, after):  # An index also changes the state of its table, for example.
+            names.update(*side.structure.terms.get((part, key), ()))
+    return names
 
 
 class PlanDependencies:
@@ -73,6 +116,7 @@ class PlanDependencies:
 
     Args:
         states: those of the definitions and the search path that the plan was made for.
+        tables: the stores of these definitions.
         recorded: the stored names that binding looked up.
         changed: the tables that the plan changes, each with whether it may update or delete rows.
 
@@ -82,17 +126,22 @@ class PlanDependencies:
             others, or it would keep the rows of dropped tables in memory.
     """
 
-    __slots__ = ("_indexes", "_path", "_states", "_stores", "_visible", "definitions", "is_general")
+    __slots__ = ("_indexes", "_names", "_states", "_stores", "_visible", "definitions", "is_general", "path")
 
-    def __init__(self, states: NameStates, recorded: set[str], changed: Iterable[tuple[str, bool]]) -> None:
-        dictionary, tables = states.definitions.dictionary, states.definitions.tables
+    def __init__(
+        self,
+        states: NameStates,
+        tables: Mapping[str, StoredTable],
+        recorded: set[str],
+        changed: Iterable[tuple[str, bool]],
+    ) -> None:
+        dictionary = states.names.dictionary
         self.is_general = ALL_NAMES in recorded
         linked = (name for table, removes in changed for name in _linked(dictionary, table, removes=removes))
         needed = set(linked).union(*map(states.with_references, recorded))
         needed.update(*map(states.with_references, _relatives(dictionary, needed)))
-        self._path = states.names.path
-        self._visible = states.visible
-        self._states = {name: states.of(name) for name in needed}
+        self.path, self._visible = states.names.path, states.visible
+        self._names, self._states = list(needed), [states[name] for name in needed]
         self.definitions = Definitions(dictionary, {name: tables[name] for name in needed if name in tables})
         self._indexes = [index for store in self.definitions.tables.values() for index in store.indexes.values()]
         self._stores = list(map(_store_state, self.definitions.tables.values()))
@@ -128,12 +177,13 @@ class PlanDependencies:
             index in index.store.retired_indexes() for index in self._indexes
         )
 
-    def hold(self, definitions: Catalog, states: NameStates | None = None) -> bool:
-        """Whether the plan is valid for other definitions. `states` are theirs under the plan's search path."""
-        if self.is_general and definitions.dictionary is not self.definitions.dictionary:
+    def hold(self, states: NameStates, tables: Mapping[str, StoredTable]) -> bool:
+        """Whether the plan is valid for other definitions, given their states under `path` and their stores."""
+        if self.is_general and states.names.dictionary is not self.definitions.dictionary:
             return False
-        states = states or NameStates(definitions, Names(definitions.dictionary, self._path))
-        return self._visible == states.visible and all(states.of(name) == state for name, state in self._states.items())
+        if self._visible != states.visible or self._states != list(map(states.__getitem__, self._names)):
+            return False
+        return self._stores == list(map(_store_state, map(tables.__getitem__, self.definitions.tables)))
 
 
 def _visible(names: Names) -> tuple[object, ...]:
@@ -185,14 +235,12 @@ def _store_state(store: StoredTable) -> tuple[object, ...]:
     return store, store.dropped, store.definition, [(index, index.is_usable) for index in store.indexes.values()]
 
 
-def _state(definitions: Catalog, names: Names, name: str) -> tuple[object, ...]:
-    """Everything about a name that a plan may have built in."""
-    dictionary, access = definitions.dictionary, definitions.dictionary.access
+def _state(names: Names, name: str) -> tuple[object, ...]:
+    """Everything about a name that a plan may have built in. `_changed_names` must find each change of it."""
+    dictionary, access = names.dictionary, names.dictionary.access
     if (table := dictionary.tables.get(name)) is not None:
-        store = definitions.tables.get(name)
         return (
             table,
-            None if store is None else _store_state(store),
             dictionary.indexes_of(name),
             dictionary.structure.entries.get(("parent", name)),
             [(one.name, one.partition_of) for one in partitions_of(dictionary, table)],

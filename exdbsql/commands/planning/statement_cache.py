@@ -27,7 +27,7 @@ from exdbsql.engine.query.bound.creation import with_bound_definitions
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
 from exdbsql.engine.query.functions.output_forms import with_output_forms
 from exdbsql.engine.query.functions.user_functions import UserFunctions
-from exdbsql.engine.query.prepare import Bound, Planner
+from exdbsql.engine.query.prepare import Bound, Planner, PreparedStatement
 from exdbsql.engine.query.runtime.spilling.row_file import buffered
 from exdbsql.engine.query.runtime.spilling.work_area import work_area
 from exdbsql.engine.query.semantics.name_log import Author
@@ -147,10 +147,7 @@ class PlannedStatement:
         self._lazy_read = statement.read
         self.table_locks = statement.table_locks.get() or frozenset()
         self.is_short = statement.is_short.get() is True
-        self.run: Callable[[Transaction, tuple[Any, ...]], Any] = statement.call
-        if columns is not None:
-            self.run = with_output_forms(self.run, [column.type for column in columns])
-        self.shape = Shape(statement.kind.upper(), None if columns is None else tuple(map(_column_info, columns)))
+        self.run, self.shape = _outputs(statement)
         self.gives_rows = columns is not None
         self.writes = statement.writes
         self.tables = frozenset(statement.tables)
@@ -278,6 +275,17 @@ _copy_slots: Final = define(
     "copy", ["def copy(old, new):", *(f"    new.{name} = old.{name}" for name in PlannedStatement.__slots__)], {}
 )
 """Generated, because a loop over `setattr` takes longer than a small statement."""
+
+
+def _outputs(statement: PreparedStatement) -> tuple[Callable[[Transaction, tuple[Any, ...]], Any], Shape]:
+    """`PlannedStatement.run` and its shape. They outlive DDL, because connections keep their encoders by shape."""
+    if (found := statement.derived.get(Shape)) is None:
+        run, columns = statement.call, statement.columns
+        if columns is not None:
+            run = with_output_forms(run, [column.type for column in columns])
+        shape = Shape(statement.kind.upper(), None if columns is None else tuple(map(_column_info, columns)))
+        found = statement.derived[Shape] = run, shape
+    return found
 
 
 def _column_info(column: Any) -> ColumnInfo:

@@ -1,11 +1,12 @@
 """The :class:`~exdbsql.engine.txn.routine_host.RoutineHost` of a session."""
 
 import itertools
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, MutableMapping, Sequence
 from contextlib import contextmanager
 from decimal import Overflow
 from functools import partial
 from typing import Any, Final, TypeVar
+from weakref import WeakKeyDictionary
 
 from exdbsql.commands.cursor_keys import KeyedQuery
 from exdbsql.commands.declared_cursors import current_key, run_cursor
@@ -73,6 +74,7 @@ class SessionHost:
         self._block, self._committer = session.block, committer
         self._functions: dict[RoutineCall | TriggerCall, SessionFunction] = {}
         self._by_identity: dict[int, tuple[object, SessionFunction]] = {}
+        self.linked: MutableMapping[object, Any] = WeakKeyDictionary()
         self._portals = itertools.count(1)
         self._looped_cursors: list[OpenCursor] = []
 
@@ -131,6 +133,7 @@ class SessionHost:
         """Discard the compiled routines."""
         self._functions.clear()
         self._by_identity.clear()
+        self.linked.clear()
 
     def call(self, txn: Transaction, call: RoutineCall, inputs: Sequence[Any]) -> Any:
         """Run the procedure of a CALL."""
@@ -170,13 +173,13 @@ class SessionHost:
 
     def shared(self, key: Hashable, size_bytes: int, compiled: Callable[[Names], T]) -> T:
         """Compile code, unless a session with the same role and search path has done so."""
-        planner, names = self.session.plans.statements.planner.shared, self.names()
+        planner = self.session.plans.statements.planner.shared
 
-        def counted() -> T:
+        def counted(names: Names) -> T:
             planner.make_room(size_bytes)
             return compiled(names)
 
-        return planner.routines.get(key, names, counted)
+        return planner.routines.get(key, self.names(), counted)[1]
 
     def prepare(
         self,

@@ -18,6 +18,11 @@ class NonVolatilePlan(NestedPlan):
         start = txn.statement_start
         return start is None or (start.snapshot == txn.snapshot and not start.has_written(self.plan().tables))
 
+    def revalidate(self) -> bool:
+        """As `NestedPlan.revalidate`."""
+        self._at_start = None
+        return NestedPlan.revalidate(self)
+
     def open(self, txn: Transaction, values: tuple[Any, ...], *, fetches_now: bool) -> OpenQuery | None:
         """As `NestedPlan.open`."""
         return NestedPlan.open(self, txn, values, fetches_now=fetches_now) if self._is_unchanged(txn) else None

@@ -19,6 +19,7 @@ from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.isolation.lock_modes import TableLocks
 from exdbsql.schema.lexer.statements import first_keywords
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.session.routines.call_stack import CallStack
@@ -58,6 +59,7 @@ class NestedPlan:
         self._tables = {name: row_type for name, (row_type, _) in stack.top.tables.items()}
         self._engine, self._consistency = session.engine, session.consistency
         self._cache: StatementCache | None = None
+        self._planner = self._plans.statements.planner.shared
         self._bound: Bound | None = None
         self._keyed: tuple[PlannedStatement, KeyedQuery] | None = None
         self._without_keys: NestedPlan | None = None
@@ -71,11 +73,10 @@ class NestedPlan:
         cache, dictionary = plans.statements, plans.catalog.dictionary
         if bound is not None and self._cache is cache and bound.dictionary is dictionary:
             return self.planned
-        now, has_path = cache.planner.current(), self._cache and self._cache.planner.shared is cache.planner.shared
-        if bound and has_path and now.holds(bound.statement.dependencies):
-            bound = bound._replace(dictionary=now.database.dictionary)
+        if bound and (valid_for := self._valid_for()):
+            bound, uses = bound._replace(dictionary=valid_for), self.uses
         else:
-            bound, self.uses = self._prepare(cache)
+            bound, uses = self._prepare(cache)
         planned = PlannedStatement(bound)
         planned.bind = _unchanged  # for CREATE TABLE AS
         if self._read_only and (planned.changes_rows or planned.writes and planned.is_call):
@@ -83,14 +84,24 @@ class NestedPlan:
             raise NotSupportedError(f"{what} is not allowed in a non-volatile function")
         self._authorize(planned)
         statement = planned.statement
-        columns = None if statement.columns is None else tuple((one.name, one.type) for one in statement.columns)
-        self._only_inserts = planned.only_inserts
-        self.called = statement.procedure and statement.procedure.routine
-        if columns != self.columns:
-            self.columns = columns
-        self.record = record_shape(statement.columns or ())
+        if self._bound is None or bound.statement is not self._bound.statement:
+            self.record, self._only_inserts = record_shape(statement.columns or ()), planned.only_inserts
+            self.columns = None if statement.columns is None else self.record.attributes
+            self.called = statement.procedure and statement.procedure.routine
         self.planned, self.tag, self._bound, self._cache = planned, planned.shape.kind, bound, cache
+        self._planner, self.uses = cache.planner.shared, uses
         return planned
+
+    def revalidate(self) -> bool:
+        """As `NestedStatement.revalidate`."""
+        self._cache = None
+        return self._valid_for() is not None
+
+    def _valid_for(self) -> Dictionary | None:
+        """The session's dictionary, if the plan is valid for it."""
+        planner = self._plans.statements.planner
+        now, has_path = planner.current(), self._planner is planner.shared
+        return now.database.dictionary if has_path and now.holds(self.planned.statement.dependencies) else None
 
     def _authorize(self, planned: PlannedStatement) -> None:
         if (authorization := self._plans.authorization).identity is not None:

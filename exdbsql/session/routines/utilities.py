@@ -106,6 +106,10 @@ class NestedUtility:
         if read_only and not isinstance(control, (Show, Fetch)):
             raise NotSupportedError(f"{self.tag} is not allowed in a non-volatile function")
 
+    def revalidate(self) -> bool:
+        """As `NestedStatement.revalidate`."""
+        return False
+
     def run(self, txn: Transaction, values: tuple[Any, ...]) -> list[Row] | int:
         """Return the rows, or else the number of changed rows."""
         host, control = self._host, self._control

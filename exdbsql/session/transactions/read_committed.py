@@ -35,6 +35,7 @@ from exdbsql.common.statement_arguments import sendable
 from exdbsql.engine.ddl.remote_ddl import follow_remote_ddl, must_follow
 from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
+from exdbsql.engine.query.semantics.plan_dependencies import name_states
 from exdbsql.engine.txn.deferral import Deferral
 from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.transaction import Transaction
@@ -181,7 +182,10 @@ def is_current(block: TransactionBlock, planned: PlannedStatement) -> bool:
     if planned.dictionary is block.dictionary():
         return True
     engine = block.enter()._database
-    return block.dictionary() is engine.dictionary and planned.statement.dependencies.hold(definitions_in_force(engine))
+    if block.dictionary() is not engine.dictionary:
+        return False
+    needed, now = planned.statement.dependencies, definitions_in_force(engine)
+    return needed.hold(name_states(now.dictionary, needed.path), now.tables)
 
 
 def replay(block: TransactionBlock, conflict: ConflictError) -> None:

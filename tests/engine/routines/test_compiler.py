@@ -132,15 +132,15 @@ def test_a_variable_has_its_collation(con):
     assert (expected, con.take_notices()) == ((True,), ["NOTICE: t"])
 
 
-def test_a_long_routine_is_compiled_as_it_is_reached_until_it_is_called_often(con, monkeypatch):
+def test_a_long_routine_is_compiled_as_it_is_reached(con, monkeypatch):
     branches = "".join(f"IF n = {at} THEN RETURN n + {at}; END IF; " for at in range(50))
     con.execute(f"CREATE FUNCTION f(n int) RETURNS int LANGUAGE plpgsql AS 'BEGIN {branches} END'")
     monkeypatch.setattr(inputs, "bind_expression", bind := Mock(wraps=inputs.bind_expression))
     calls = "SELECT DISTINCT f(1) FROM generate_series(1, ?)"
-    assert con.execute(calls, (plpgsql.FREQUENT_CALLS,)).fetchall() == [(2,)]
+    assert con.execute(calls, (300,)).fetchall() == [(2,)]
     assert bind.call_count == 3
     assert con.execute("SELECT f(1), f(49)").fetchall() == [(2, 98)]
-    assert bind.call_count == 103
+    assert bind.call_count == 52
 
 
 def test_a_long_routine_can_recurse_deeply(con):

@@ -10,7 +10,10 @@ import pytest
 import exdbsql
 from exdbsql.engine.query import compilation
 from exdbsql.engine.query.catalog.readers import CatalogReader
+from exdbsql.engine.query.semantics import plan_dependencies
+from exdbsql.engine.routines.plpgsql import LONG_BODY
 from exdbsql.schema.lexer.stored_names import temporary_name
+from exdbsql.schema.model.search_path import SearchPath
 
 SCHEMA = """
 CREATE ROLE ann; CREATE SCHEMA first; GRANT ALL ON SCHEMA first TO ann;
@@ -215,6 +218,67 @@ def test_another_session_compiles_nothing_for_a_known_routine(con, database, mon
         monkeypatch.delattr("exdbsql.engine.routines.plpgsql.parse_body")
         monkeypatch.delattr("exdbsql.engine.routines.inputs.bind_expression")
         assert repeat(other, "SELECT f(2)") == [(21,)]
+
+
+@pytest.mark.parametrize("start", ["SELECT 1", "BEGIN", "CREATE TEMP TABLE own ()"])
+def test_inherited_states_equal_fresh_ones(con, start):
+    script = f"""{start}; RESET search_path; CREATE INDEX i ON p (n); ALTER TABLE p ADD CONSTRAINT k UNIQUE (n);
+        CREATE TABLE q (n int REFERENCES p) PARTITION BY LIST (n); CREATE TABLE e PARTITION OF q DEFAULT;
+        ALTER TABLE q DETACH PARTITION e; DROP TABLE q, e; ALTER TABLE p DROP CONSTRAINT k; DROP INDEX i;
+        ALTER SEQUENCE s OWNED BY other.id; ALTER SEQUENCE s OWNED BY NONE; REVOKE ALL ON SEQUENCE s FROM ann;
+        CREATE FUNCTION f() RETURNS int RETURN 1; ALTER FUNCTION f OWNER TO ann; ALTER VIEW v OWNER TO ann;
+        ALTER VIEW v SET (security_barrier); CREATE POLICY own ON p USING (true); ALTER TABLE p OWNER TO ann;
+        CREATE TRIGGER g BEFORE UPDATE ON p FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger();
+        ALTER TYPE mood ADD VALUE 'glad'; ALTER TYPE mood RENAME TO e; REVOKE USAGE ON SCHEMA public FROM public;
+        ALTER ROLE ann SUPERUSER; ROLLBACK"""
+    names, path = [*"cefikpqsv", "mood", "other"], SearchPath(user="ann")
+    for ddl in script.split(";"):
+        con.execute(ddl)
+        inherited = plan_dependencies.name_states(con._session.dictionary, path)
+        fresh = plan_dependencies.NameStates(inherited.names)
+        assert [name for name in names if inherited[name] != fresh[name]] == [], ddl
+
+
+def define_long_function(con, statements):
+    body = f"DECLARE r refcursor; x int := 1; BEGIN {statements}; {' ' * LONG_BODY} END"
+    con.execute(f"CREATE FUNCTION public.f() RETURNS int LANGUAGE plpgsql AS '{body}'")
+
+
+def test_a_call_after_unrelated_ddl_examines_and_prepares_nothing(con, monkeypatch):
+    define_long_function(con, "x := x + 1; RETURN x + n FROM v")
+    repeat(con, "SELECT f()")
+    run(con, "DROP TABLE other; CREATE TABLE other (id serial PRIMARY KEY); GRANT SELECT ON other TO ann")
+    monkeypatch.delattr(plan_dependencies, "_state")
+    monkeypatch.delattr("exdbsql.engine.routines.embedded.VisibleVariables")
+    assert repeat(con, "SELECT f()") == [(12,)]
+
+
+@pytest.mark.parametrize(
+    ("statements", "ddl", "expected"),
+    [
+        ("RETURN count(*) FROM p", "REVOKE SELECT ON p FROM ann", "42501"),
+        ("FOR x IN TABLE v LOOP END LOOP; RETURN x", "REVOKE SELECT ON v FROM ann", "42501"),
+        ("OPEN r FOR TABLE v; RETURN 1", "REVOKE SELECT ON v FROM ann", "42501"),
+        ("RETURN g()", "REVOKE EXECUTE ON FUNCTION g FROM public", "42501"),
+        ("RETURN g()", "CREATE FUNCTION first.g() RETURNS int RETURN 7", 7),
+        ("RETURN sqrt(x)", "CREATE FUNCTION sqrt(int) RETURNS int RETURN 7", 7),
+        ("RETURN count(*) FROM p", "ALTER TABLE p ENABLE ROW LEVEL SECURITY", 0),
+        ("RETURN count(*) FROM p", "SET ROLE ann; CREATE TEMP TABLE p ()", 0),
+        ("RETURN count(*) FROM p", "SET ROLE ann; BEGIN; CREATE TABLE first.p ()", 0),
+        ("RETURN max(x) FROM p", "ALTER TABLE p ADD x int", "42702"),
+    ],
+)
+def test_the_prepared_parts_of_a_routine_follow_ddl(con, statements, ddl, expected):
+    define_long_function(con, statements)
+    run(con, "CREATE FUNCTION public.g() RETURNS int RETURN 1; SET ROLE ann")
+    assert repeat(con, "SELECT f()") != [(expected,)]
+    run(con, f"RESET ROLE; {ddl}; SET ROLE ann")
+    for _ in range(2):
+        try:
+            (outcome,) = con.execute("SELECT f()").fetchone()
+        except exdbsql.Error as error:
+            outcome = error.sqlstate
+        assert outcome == expected
 
 
 def test_a_shared_routine_does_not_keep_its_first_session(con, database):
