@@ -1,5 +1,6 @@
 """The state that the readers of a body share: the tokens and the scope. Also reads embedded SQL and targets."""
 
+import re
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple, Protocol
@@ -72,7 +73,7 @@ class Source:
         self.heading, self.types, self.check_syntax = heading, types, check_syntax
         self.scope = heading.scope
         self.used: set[Variable] = set()
-        self._line_ends = [at for at, character in enumerate(text) if character == "\n"]
+        self._line_ends = [found.start() for found in re.finditer("\n", text)]
 
     @property
     def line(self) -> int:

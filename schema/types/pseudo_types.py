@@ -4,6 +4,7 @@ Their names are not reserved: a user-defined type or a table of the same name ta
 """
 
 from collections.abc import Mapping
+from functools import cache
 from typing import Final
 
 from exdbsql.schema.lexer.tokens import tokenize
@@ -11,7 +12,7 @@ from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import RECORD, SqlType
-from exdbsql.schema.types.type_names import read_declared_type
+from exdbsql.schema.types.type_names import is_built_in, read_declared_type
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 VOID: Final = SqlType("void")
@@ -50,6 +51,15 @@ def read_routine_type(reader: UtilityReader) -> SqlType:
 
 def parse_routine_type(text: str, types: Mapping[str, SqlType]) -> SqlType:
     """Parse a routine's type. `types` is `Names.types`. A domain is not replaced by its base type."""
+    return _built_in_type(text) if is_built_in(text) else _parsed(text, types)
+
+
+@cache
+def _built_in_type(name: str) -> SqlType:
+    return _parsed(name, {})
+
+
+def _parsed(text: str, types: Mapping[str, SqlType]) -> SqlType:
     reader = UtilityReader(text, tokenize(text), types=types)
     found = read_routine_type(reader)
     reader.expect_end()

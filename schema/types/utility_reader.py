@@ -110,10 +110,12 @@ class UtilityReader(Reader):
         """Consume the name of a user-defined type, if one comes next."""
         tokens = [token for ahead in range(3 if self.peek() == "." else 1) if (token := self.token(ahead))]
         parts = tuple(token.value for token in tokens[::2])
+        if (len(parts) == 1 and is_built_in(parts[0])) or self.next_is("double", "precision"):
+            return None
         made = self.types.get(SEPARATOR.join(parts))
         if parts[:-1] == (PUBLIC_SCHEMA,) and (plain := self.types.get(parts[-1])) and plain.name == parts[-1]:
             made = plain
-        if made is None or (len(parts) == 1 and is_built_in(parts[0])) or self.next_is("double", "precision"):
+        if made is None:
             return None
         self.move_to(self.at + len(tokens))
         self.note_name(made.name, parts, tokens[0].start, tokens[-1].end)

@@ -7,6 +7,7 @@ source. After any DDL, a plan gets new readers and a new source of the user's ob
 
 import re
 from collections.abc import Callable, Container
+from functools import cache
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.query.catalog.row_functions import live_rows, row_function, session_rows, source_rows
@@ -103,6 +104,13 @@ def _grouped(source: CatalogSource, relation: SystemRelation, column: int) -> di
     return groups
 
 
+@cache
+def _columns(relation: SystemRelation) -> tuple[list[str], dict[int, _Narrowing]]:
+    """The names of all columns, and the narrowing of each key column."""
+    names, keys = [column.name for column in relation.attributes], (key.partition(":") for key in relation.keys.split())
+    return names, {names.index(column): _NARROWINGS[word] for column, _, word in keys}
+
+
 class CatalogReader:
     """One use of a system relation in a statement. Each row ends with the relation's OID.
 
@@ -113,9 +121,7 @@ class CatalogReader:
 
     def __init__(self, source: CatalogSource, relation: SystemRelation, used: Container[int] = ()) -> None:
         self._source, self._relation = source, relation
-        self._names = [column.name for column in relation.attributes]
-        keys = (key.partition(":") for key in relation.keys.split())
-        self._narrowings = {self._names.index(column): _NARROWINGS[word] for column, _, word in keys}
+        self._names, self._narrowings = _columns(relation)
         self.keys = list(self._narrowings)
         self.used = used
         self._found: dict[tuple[str, int, Any], _Built] = {}

@@ -1,6 +1,7 @@
 """Builds the catalog relations and columns that show roles and privileges."""
 
 from collections.abc import Iterable, Iterator, Mapping
+from functools import lru_cache
 from itertools import groupby, product
 from typing import Any, Final
 
@@ -42,9 +43,13 @@ def owner_id(access: Access, key: ObjectKey) -> int:
 
 def acl_items(access: Access, key: ObjectKey) -> Array | None:
     """An object's list in the text form of ``aclitem``, or None for the initial list."""
-    owner, grants = access.acl(key)
+    return _listed_items(key.kind, *access.acl(key))
+
+
+@lru_cache(256)
+def _listed_items(kind: str, owner: str, grants: frozenset[Grant]) -> Array | None:
     whole = {one for one in grants if not one.column}
-    return None if whole == _built_in_grants(key.kind, owner) else _items(whole)
+    return None if whole == _built_in_grants(kind, owner) else _items(whole)
 
 
 def column_acl_items(access: Access, key: ObjectKey) -> dict[str, Array]:

@@ -52,8 +52,13 @@ def _completed(relation: SystemRelation, rows: Rows) -> Tuples:
     """A row by name may omit columns, and may have values for other relations. A regproc may be given by name."""
     omitted = _omitted_values(relation)
     made = [tuple((omitted | row).values())[: len(omitted)] if isinstance(row, dict) else row for row in yielding(rows)]
-    places = [at for at, column in enumerate(relation.attributes) if column.type == REGPROC]
+    places = _routine_places(relation)
     return [_with_routine_oids(row, places) for row in yielding(made)] if places else made
+
+
+@cache
+def _routine_places(relation: SystemRelation) -> list[int]:
+    return [at for at, column in enumerate(relation.attributes) if column.type == REGPROC]
 
 
 def _with_routine_oids(row: tuple[Any, ...], places: list[int]) -> tuple[Any, ...]:

@@ -84,13 +84,13 @@ def _reaches_setter(dictionary: Dictionary, names: set[str]) -> bool:
 
 @text_cache(256)
 def _calls(body: str) -> frozenset[str]:
-    """The names that a body may call. The statements SET, RESET and EXECUTE count as ``set_config``."""
+    """The names that a body may call, or only ``set_config`` if it has a SET, RESET or EXECUTE."""
     found, previous = set(), ";"
     with suppress(Error):  # A call of the routine reports it.
         for token in scan(body):
             if token.is_symbol("("):
                 found.add(previous)
             elif token.is_word("set", "reset", "execute") and previous in (";", "begin", "then", "else", "loop"):
-                found.add("set_config")
+                return frozenset({"set_config"})
             previous = token.value
     return frozenset(found)
