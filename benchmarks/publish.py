@@ -60,6 +60,7 @@ SECTIONS = {
     "busy": Section("busy_machine.py", "--seconds 2 --processes 1 --clients 1"),
     "search": Section("search.py", "--rows 10000 --runs 20 --seconds 0 --workloads jsonb exclusion"),
     "routines": Section("routines.py", "--rounds 1 --seconds 0"),
+    "compilation": Section("compilation.py", "--tables 11 --rounds 1"),
     "lookups": Section("lookups.py", "--rows 2000 --rounds 1 --seconds 0"),
     "embedded": Section("application.py --modes default,locks", "--orders 2000 --rounds 1"),
     "startup": Section("startup.py", "--rounds 1"),
