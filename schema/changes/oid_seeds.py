@@ -3,7 +3,7 @@
 1. A statement that removes names of one kind and adds others has renamed or moved their objects. These keep their seeds.
 2. A new object gets another seed if its name would give it the OID of an existing one.
 3. The seed of a dropped object is removed.
-4. A label that gets its first name back keeps an entry. That tells renames from a type that was created again.
+4. An enum type keeps the list of its label renames. That tells its former versions from other types of its name.
 """
 
 from collections.abc import Callable, Iterator
@@ -13,7 +13,7 @@ from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.delta import sharing_oid
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.oids import Oids, SeedKey, relations_of, seed_term
+from exdbsql.schema.model.oids import LABEL_RENAMES, Oids, SeedKey, relations_of, seed_term
 from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.domain_types import Domain
@@ -43,8 +43,10 @@ def with_seeds(before: Dictionary, made: Dictionary, statement: DdlStatement) ->
         former = _former_keys(removed, added) if may_rename and removed else {}
         kept = {key: before.oid_of.seed(*was) for key, was in former.items()}
         made = _edited(made, {key: key.name for key in removed} | kept)
-        if labels := {key: seed for key, seed in kept.items() if key.kind == "label"}:
-            made = replace(made, oids=made.oids.updated(labels))
+        for key, was in former.items():
+            if key.kind == "label":
+                history = SeedKey(LABEL_RENAMES, key.owner, "")
+                made = _edited(made, {history: f"{key.name}\0{was.name}\0{made.oid_of.seed(*history)}"})
         for key in sorted(added.keys() - former.keys()):
             while _is_taken(made, key):
                 made = _edited(made, {key: f"{made.oid_of.seed(*key)}\0{made.version}"})
@@ -84,6 +86,7 @@ def _member_names(part: str, value: Any) -> Iterator[tuple[str, str]]:
             yield from (("constraint", bare_name(check.name)) for check in value.checks)
         case "types":
             yield from (("label", label) for label in value.labels or ())
+            yield from [(LABEL_RENAMES, "")] * value.is_enum
         case "triggers":
             yield from (("trigger", one.name) for one in value)
         case "policies":

@@ -2,7 +2,7 @@
 
 An OID is a hash of the object's kind and seed, so it is the same on all nodes. The seed is the stored name that the
 object had at its creation. The OIDs of members, such as constraints, also depend on the seed of their owner.
-`Dictionary.oids` has the seeds that differ from the current names, and those of all renamed labels
+`Dictionary.oids` has the seeds that differ from the current names, and the renames of labels
 (:mod:`exdbsql.schema.changes.oid_seeds`).
 
 Collisions are resolved only among relations.
@@ -32,6 +32,8 @@ DEFAULT_DATABASE: Final = FIRST_USER_OID
 _DEFAULT_DATABASE_KEY: Final = 5
 RESERVED_DATABASES: Final = {"template1": 1, "template0": 4, "postgres": 6}
 """The names that exist on every PostgreSQL server. CREATE DATABASE refuses them."""
+LABEL_RENAMES: Final = "label renames"
+"""The kind of the entry that has `Oids.label_renames` in place of a seed."""
 
 
 class SeedKey(NamedTuple):
@@ -69,10 +71,10 @@ class Oids:
         """The seed of a type, table or view."""
         return self._seeds.get(("type", "", name)) or self.seed("class", "", name)
 
-    def is_renamed_label(self, enum: str, label: str) -> bool:
-        """Whether a label of a type once had another name. The seed of an added label may have a suffix."""
-        seed = self._seeds.get(("label", self.owner_seed(enum), label))
-        return seed is not None and not seed.startswith(f"{label}\0")
+    def label_renames(self, enum: str) -> list[tuple[str, str]]:
+        """The new and the old label of each RENAME VALUE of a type, the latest first."""
+        labels = self.seed(LABEL_RENAMES, self.owner_seed(enum), "").split("\0")
+        return list(zip(labels[::2], labels[1::2], strict=False))
 
     def named(self, kind: str, name: str) -> int:
         """The OID of an object in a schema, such as a collation."""

@@ -15,8 +15,8 @@ from exdbsql.schema.model.search_path import note_names
 from exdbsql.schema.types.nested_types import is_user_defined, with_element, with_parts
 from exdbsql.schema.types.sql_types import SqlType, record_of
 
-_FixedLabels = list[str | None]
-"""The present labels of a type, with None for each one that was ever renamed."""
+_Spellings = list[tuple[str, ...]]
+"""The labels of a type: now, and with more and more of its renames undone."""
 
 
 def _present_type(dictionary: Dictionary, kind: SqlType) -> SqlType:
@@ -27,22 +27,21 @@ def _present_type(dictionary: Dictionary, kind: SqlType) -> SqlType:
         return with_element(kind, partial(_present_type, dictionary))
     if kind.is_enum:
         note_names(kind.name)
-        found = dictionary.types.get(kind.name, kind)
-        lacks_labels = not set(kind.labels or ()).issubset(found.labels or ())
-        is_unrelated = lacks_labels and None not in _fixed_labels(dictionary, kind.name)
-        return found if found.is_enum and not is_unrelated else kind
+        is_related = any(map(set(kind.labels or ()).issubset, _spellings(dictionary, kind.name)))
+        return dictionary.types[kind.name] if is_related else kind
     if is_user_defined(kind):
         return with_parts(kind, partial(_present_type, dictionary))
     return record_of((name, _present_type(dictionary, one)) for name, one in kind.attributes or ())
 
 
-def _fixed_labels(dictionary: Dictionary, name: str) -> _FixedLabels:
-    labels = dictionary.types[name].labels if name in dictionary.types else None
-    return [None if dictionary.oid_of.is_renamed_label(name, one) else one for one in labels or ()]
-
-
-def _differs_only_by_renames(labels: tuple[str, ...], fixed: _FixedLabels) -> bool:
-    return len(labels) == len(fixed) and all(one in (None, label) for label, one in zip(labels, fixed, strict=True))
+def _spellings(dictionary: Dictionary, name: str) -> _Spellings:
+    present = dictionary.types.get(name)
+    if present is None or present.labels is None:
+        return []
+    found = [present.labels]
+    for new, old in dictionary.oid_of.label_renames(name):
+        found.append(tuple(old if label == new else label for label in found[-1]))
+    return found
 
 
 def in_present_version(dictionary: Dictionary, value: Expr) -> Expr:
@@ -59,20 +58,20 @@ def in_version(dictionary: Dictionary, value: Expr, target: SqlType) -> Expr:
     """A value as one of another version of its type. A label that this version lacks raises 22P02."""
     if value.type == target:
         return value
-    fixed = {one.name: _fixed_labels(dictionary, one.name) for one in target.scalar_types if one.is_enum}
-    converted = partial(_converted, fixed, value.known_type, target)
+    spellings = {one.name: _spellings(dictionary, one.name) for one in target.scalar_types if one.is_enum}
+    converted = partial(_converted, spellings, value.known_type, target)
     return Call(target, value.nullable, "cast", "in_version({0})", (value,), names=(("in_version", converted),))
 
 
-def _converted(fixed: dict[str, _FixedLabels], old: SqlType, new: SqlType, value: Any) -> Any:
+def _converted(spellings: dict[str, _Spellings], old: SqlType, new: SqlType, value: Any) -> Any:
     if value is None or old == new:
         return value
     if old.element and new.element:
-        return map_array(value, partial(_converted, fixed, old.element, new.element))
+        return map_array(value, partial(_converted, spellings, old.element, new.element))
     if old.labels is not None and new.labels is not None:
-        is_renamed = all(_differs_only_by_renames(one, fixed[new.name]) for one in (old.labels, new.labels))
+        is_renamed = old.labels in spellings[new.name] and new.labels in spellings[new.name]
         has_position = is_renamed and value.position < len(new.labels)
         return new.parse(new.labels[value.position] if has_position else value.label)
     if not old.attributes:
         return value
-    return shape_of(new)(*map(partial(_converted, fixed), shape_of(old).types, shape_of(new).types, value))
+    return shape_of(new)(*map(partial(_converted, spellings), shape_of(old).types, shape_of(new).types, value))

@@ -425,11 +425,22 @@ def test_a_waiting_call_follows_a_renamed_label(s):
     assert s.run(s.one, "SELECT m::text FROM moods") == [("z",), ("z",)]
 
 
-@pytest.mark.parametrize("labels", ["'b', 'a'", "'b', 'c'"])
+def test_a_variable_follows_a_label_that_was_renamed_before(s):
+    rename = "ALTER TYPE e RENAME VALUE '{}' TO '{}'".format
+    s.run(s.one, "CREATE TYPE e AS ENUM ('first', 'b')", rename("first", "a"))
+    swap = "; ".join(map(rename, "abz", "zab"))
+    s.define("FUNCTION f() RETURNS text", f"DECLARE x e := 'a'; BEGIN {swap}; RETURN x::text; END")
+    assert s.run(s.one, "SELECT f()") == [("b",)]
+
+
+@pytest.mark.parametrize(
+    ("labels", "later"),
+    [("'b', 'a'", "NULL"), ("'b', 'c'", "NULL"), ("'c', 'b'", "ALTER TYPE e RENAME VALUE 'c' TO 'z'")],
+)
 @pytest.mark.parametrize("removal", ["ALTER TYPE e RENAME TO former", "DROP TYPE e"])
-def test_a_variable_keeps_its_label_when_another_type_takes_the_name(s, removal, labels):
+def test_a_variable_keeps_its_label_when_another_type_takes_the_name(s, removal, labels, later):
     s.run(s.one, "CREATE TYPE e AS ENUM ('a', 'b')")
-    migration = f"{removal}; CREATE TYPE e AS ENUM ({labels})"
+    migration = f"{removal}; CREATE TYPE e AS ENUM ({labels}); {later}"
     s.define(
         "FUNCTION f() RETURNS text",
         f"DECLARE x e := 'a'; l e[] := '{{a}}'; BEGIN {migration}; RETURN concat(x, l); END",
