@@ -7,7 +7,7 @@ A call reaches only a part of a long body, so each of its expressions is compile
 compiled whole, like a short body, unless each iteration runs an EXECUTE.
 """
 
-from collections.abc import Callable, Hashable, Mapping, MutableMapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from decimal import getcontext
 from functools import partial
 from itertools import count
@@ -84,13 +84,14 @@ class _Compiled(NamedTuple):
     makers: Sequence[Callable[[Sites], Any]]
     function_for: Callable[[RoutineHost, Sites], Callable[..., Any]]
 
-    def link(self, host: RoutineHost, linked: MutableMapping[object, Sites]) -> Callable[..., Any]:
-        """The function for a session and its present definitions. `linked` keeps its sites."""
+    def sites(self, host: RoutineHost, earlier: Sites | None = None) -> Sites:
+        """The sites for a session and its present definitions. Those of `earlier` stay if they are still valid."""
         check_command = check_row_versions(host, self.routine, self.body, self.environment.program.block)
-        sites = linked.setdefault(self.function_for, Sites(self.makers, self.environment, host, check_command))
-        sites.check_command = check_command
-        discard_outdated(sites)
-        return self.function_for(host, sites)
+        if earlier is None or earlier.environment is not self.environment:
+            return Sites(self.makers, self.environment, host, check_command)
+        earlier.check_command = check_command
+        discard_outdated(earlier)
+        return earlier
 
 
 def compile_routine(call: RoutineCall, host: RoutineHost, setting: Setting | None) -> RoutineFunction:
@@ -114,7 +115,8 @@ def compile_block(body: str, host: RoutineHost, setting: Setting) -> Callable[[T
     """Compile the body of DO."""
     frame = _Frame(_INLINE, (), VOID)
     frame.heading = frame.heading._replace(is_procedure=False)
-    return frame.compile(body, host.names(), _options(host, setting), _INLINE.name, check_syntax).link(host, {})
+    code = frame.compile(body, host.names(), _options(host, setting), _INLINE.name, check_syntax)
+    return code.function_for(host, code.sites(host))
 
 
 def compile_trigger(call: TriggerCall, host: RoutineHost, setting: Setting) -> TriggerFunction:
@@ -156,9 +158,9 @@ def _linked(
     def compiled(names: Names) -> _Compiled:
         return frame().compile(routine.body, names, options, _title(routine, names))
 
-    return host.shared((key, options), _CODE_BYTES + _CHARACTER_BYTES * len(routine.body), compiled).link(
-        host, host.linked
-    )
+    code = host.shared((key, options), _CODE_BYTES + _CHARACTER_BYTES * len(routine.body), compiled)
+    sites = host.linked[key] = code.sites(host, host.linked.get(key))
+    return code.function_for(host, sites)
 
 
 def _options(host: RoutineHost, setting: Setting | None) -> _Options:

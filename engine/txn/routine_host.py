@@ -4,7 +4,7 @@ A statement asks the host for the compiled form of a routine or trigger. That fu
 the host, which runs them through the statement pipeline. Generated code finds the host in ``txn.given_values.host``.
 """
 
-from collections.abc import Callable, Hashable, Iterable, Mapping, MutableMapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from itertools import chain
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
@@ -155,10 +155,10 @@ class RoutineHost(Protocol):
     """The services of a session.
 
     Attributes:
-        linked: what the session has prepared for each piece of `shared` code, for as long as that code exists.
+        linked: what the session has prepared for each routine, under its latest search path.
     """
 
-    linked: MutableMapping[object, Any]
+    linked: dict[object, Any]
 
     def function(self, call: RoutineCall) -> RoutineFunction:
         """The compiled routine, with its SET clauses, its role and the depth limit. The caller handles STRICT."""

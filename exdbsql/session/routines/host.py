@@ -1,12 +1,11 @@
 """The :class:`~exdbsql.engine.txn.routine_host.RoutineHost` of a session."""
 
 import itertools
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, MutableMapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from decimal import Overflow
 from functools import partial
 from typing import Any, Final, TypeVar
-from weakref import WeakKeyDictionary
 
 from exdbsql.commands.cursor_keys import KeyedQuery
 from exdbsql.commands.declared_cursors import current_key, run_cursor
@@ -74,7 +73,7 @@ class SessionHost:
         self._block, self._committer = session.block, committer
         self._functions: dict[RoutineCall | TriggerCall, SessionFunction] = {}
         self._by_identity: dict[int, tuple[object, SessionFunction]] = {}
-        self.linked: MutableMapping[object, Any] = WeakKeyDictionary()
+        self.linked: dict[object, Any] = {}
         self._portals = itertools.count(1)
         self._looped_cursors: list[OpenCursor] = []
 

@@ -281,6 +281,17 @@ def test_the_prepared_parts_of_a_routine_follow_ddl(con, statements, ddl, expect
         assert outcome == expected
 
 
+@pytest.mark.parametrize("path", ["first, public", "public"])
+def test_a_call_releases_the_dropped_table_of_a_statement_that_it_does_not_reach(con, database, path):
+    con.execute("CREATE INDEX by_id ON other (id)")
+    index = weakref.ref(database.engine.tables["other"].indexes["by_id"])
+    define_long_function(con, "IF EXISTS (TABLE p) THEN PERFORM FROM other; PERFORM FROM c; END IF; RETURN 1")
+    run(con, "BEGIN; CREATE TABLE x (); SELECT f(); COMMIT; DELETE FROM p; DROP TABLE other")
+    run(con, f"SET search_path = {path}; SELECT f()")
+    gc.collect()
+    assert index() is None
+
+
 def test_a_shared_routine_does_not_keep_its_first_session(con, database):
     con.execute("CREATE FUNCTION public.f() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN n FROM v; END'")
     with database.connect() as other:
