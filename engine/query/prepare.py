@@ -1,9 +1,8 @@
 """Finds the prepared statement for a SQL text, and caches it.
 
-1. A known text is found in `_texts` with one lookup.
-2. Otherwise its literals are lifted (`lexical`) and its shape is looked up in `_shapes` or `_list_shapes`.
-3. Otherwise, if it has lists of constants (`literal_lists`), the shape of its sample is looked up in `_shapes`.
-4. Otherwise the sample or the text is compiled (`compilation`).
+1. The literals of a text are lifted (`lexical`), and its shape is looked up in `_shapes` or `_list_shapes`.
+2. Otherwise, if it has lists of constants (`literal_lists`), the shape of its sample is looked up in `_shapes`.
+3. Otherwise the sample or the text is compiled (`compilation`).
 
 A shape has one variant per combination of pinned literals, which are those that the plan depends on. These caches are
 valid for one version of the definitions. After DDL, they take over each earlier plan whose dependencies still hold
@@ -47,7 +46,6 @@ __all__ = ["Bound", "Planner", "PreparedStatement", "ResultColumn"]
 
 register_compiler(COMPILER)
 
-_CACHED_TEXTS: Final = 2048
 _CACHED_LONG_SHAPES: Final = 16
 _LONG_TEXT: Final = 20_000
 _FEW_ROWS: Final = 16
@@ -207,7 +205,6 @@ class _Plans:
         self.visible = self._states.names
         self._planner = planner.shared
         self._lasting: LastingShapes[Template] = planner.shared.lasting
-        self._texts: dict[str, Bound] = {}
         self._shapes: dict[ShapeKey, Shape[Template]] = {}
         self._list_shapes: dict[ShapeKey, Shape[Template]] = {}
         self._long_shapes: dict[ShapeKey, Shape[Template]] = {}
@@ -216,24 +213,12 @@ class _Plans:
 
     def clear(self) -> None:
         """Discard all statements."""
-        for statements in (self._texts, self._shapes, self._list_shapes, self._long_shapes, self._is_shared):
+        for statements in (self._shapes, self._list_shapes, self._long_shapes, self._is_shared):
             statements.clear()
 
     def holds(self, dependencies: PlanDependencies) -> bool:
         """Whether a plan is valid for these definitions."""
         return dependencies.hold(self._states, self.database.tables)
-
-    def prepare(self, sql: str, types: ParameterTypes = ()) -> Bound:
-        """As :meth:`Planner.prepare`."""
-        if types:
-            return self._prepare(sql, types)
-        bound = self._texts.get(sql)
-        if bound is None:
-            bound = self._prepare(sql, ())
-            if len(sql) < _LONG_TEXT:
-                make_room(self._texts, _CACHED_TEXTS)
-                self._texts[sql] = bound
-        return bound
 
     def prepare_nested(self, sql: str, uses: VariableUses) -> Bound:
         """As :meth:`Planner.prepare_nested`."""
@@ -248,10 +233,6 @@ class _Plans:
             self._keep(key, template, [uses.answers()], len(sql))
         return Bound(template.statement, (), sql, self.database.dictionary)
 
-    def prepare_any(self, sql: str, given: Given) -> Bound:
-        """`prepare` or `prepare_nested`."""
-        return self.prepare_nested(sql, given) if isinstance(given, VariableUses) else self.prepare(sql, given)
-
     def find(self, sql: str) -> Bound | None:
         """As :meth:`Planner.find`."""
         shape, values = lift_literals(sql)
@@ -261,7 +242,8 @@ class _Plans:
             return None
         return _new(Bound, (template.statement, template.literals(values, sql), sql, self.database.dictionary))
 
-    def _prepare(self, sql: str, types: ParameterTypes) -> Bound:
+    def prepare(self, sql: str, types: ParameterTypes = ()) -> Bound:
+        """As :meth:`Planner.prepare`."""
         if _EXPLAIN.match(sql) and (options := read_explain(sql)) is not None:
             return self._explain(sql, options, types)
         shape, values = lift_literals(sql)
@@ -359,8 +341,9 @@ class _Plans:
         assert template is not None
         return template
 
-    def _explain(self, sql: str, options: ExplainOptions, types: Given) -> Bound:
-        inner = self.prepare_any(" " * options.start + sql[options.start :], types)
+    def _explain(self, sql: str, options: ExplainOptions, given: Given) -> Bound:
+        text = " " * options.start + sql[options.start :]
+        inner = self.prepare_nested(text, given) if isinstance(given, VariableUses) else self.prepare(text, given)
         return Bound(explaining(inner, options, self.prepare), inner.literals, sql, inner.dictionary)
 
 

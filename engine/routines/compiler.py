@@ -9,20 +9,22 @@ from functools import partial
 from exdbsql.engine.query.runtime.routines import register_isolated_compiler
 from exdbsql.engine.routines.sql_functions import compile_sql, validate_sql
 from exdbsql.engine.routines.sql_isolated import isolated_function
-from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction, RoutineHost, TriggerCall, TriggerFunction
+from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction, RoutineHost, TriggerCall
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 
 
 def compile_routine(
-    call: RoutineCall, host: RoutineHost, setting: Callable[[str], str] | None = None
+    call: RoutineCall | TriggerCall, host: RoutineHost, setting: Callable[[str], str] | None = None
 ) -> RoutineFunction:
-    """Compile a function or procedure for the types of one call. `setting` returns a setting of the session."""
-    if call.routine.language == "sql":
+    """Compile a routine for the types of one call, or for one trigger. `setting` returns a setting of the session."""
+    if isinstance(call, RoutineCall) and call.routine.language == "sql":
         return compile_sql(call, host)
     from exdbsql.engine.routines import plpgsql
 
+    if isinstance(call, TriggerCall):
+        return plpgsql.compile_trigger(call, host, setting)
     return plpgsql.compile_routine(call, host, setting)
 
 
@@ -34,13 +36,6 @@ def compile_block(body: str, host: RoutineHost, setting: Callable[[str], str]) -
     from exdbsql.engine.routines import plpgsql
 
     return plpgsql.compile_block(body, host, setting)
-
-
-def compile_trigger(call: TriggerCall, host: RoutineHost, setting: Callable[[str], str]) -> TriggerFunction:
-    """Compile the function of a trigger for one relation and event."""
-    from exdbsql.engine.routines import plpgsql
-
-    return plpgsql.compile_trigger(call, host, setting)
 
 
 def validate_routine(routine: Routine, names: Names, statement: str = "") -> None:

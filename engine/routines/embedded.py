@@ -14,6 +14,7 @@ from exdbsql.engine.query.ir.expressions import Call, Expr, Param
 from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.query.semantics.code_cache import CodeCache
 from exdbsql.engine.query.semantics.plan_dependencies import NameStates, PlanDependencies, name_states
+from exdbsql.engine.query.semantics.plan_shapes import make_room
 from exdbsql.engine.routines.casts import Casts, RowFunction, function_of, input_at
 from exdbsql.engine.routines.errors import add_context, fail
 from exdbsql.engine.routines.inputs import (
@@ -80,7 +81,8 @@ class Embedded:
                 self._by_shapes.clear()
                 _attribute(error, self._sql.text, self._sql.shown)
                 raise
-            _keep(self._by_shapes, shapes, function)
+            make_room(self._by_shapes, _MAX_PREPARED)
+            self._by_shapes[shapes] = function
         self.run = function
         for at, shape in zip(self._records, shapes, strict=True):
             self.run = _guarded(self.run, at, shape, self._select)
@@ -194,7 +196,8 @@ class Dynamic:
             function = self._prepare(parts[-1], text, types, self._finish)
             self._sites.check_command(self._node, parts[-1])
             if len(parts) == 1:
-                _keep(self._prepared, (text, types), function)
+                make_room(self._prepared, _MAX_PREPARED)
+                self._prepared[text, types] = function
         return function(txn, values)
 
     def _prepare(self, part: str, text: str, types: Sequence[SqlType], finish: Finish | None) -> RowFunction:
@@ -289,12 +292,6 @@ def _attribute(error: Error, text: str, shown: str) -> None:
     skipped = 0 if shown.startswith("SQL statement") or not text.startswith(SELECT) else len(SELECT)
     error.internal_query, error.internal_position = text[skipped:], max(error.position - skipped, 0)
     error.position = error.statement = None
-
-
-def _keep(prepared: dict[Any, RowFunction], key: object, function: RowFunction) -> None:
-    if len(prepared) >= _MAX_PREPARED:
-        prepared.clear()
-    prepared[key] = function
 
 
 def _is_select_into(text: str) -> bool:

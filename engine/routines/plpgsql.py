@@ -119,7 +119,7 @@ def compile_block(body: str, host: RoutineHost, setting: Setting) -> Callable[[T
     return code.function_for(host, code.sites(host))
 
 
-def compile_trigger(call: TriggerCall, host: RoutineHost, setting: Setting) -> TriggerFunction:
+def compile_trigger(call: TriggerCall, host: RoutineHost, setting: Setting | None) -> TriggerFunction:
     """Compile the function of a trigger for one relation and event."""
     routine, oid = call.routine, host.names().dictionary.oid_of.relation(call.trigger.relation)
     assert routine is not None

@@ -41,7 +41,7 @@ _SAVED: Final[Answer] = (Shape("SAVEPOINT"), None, 0, None)
 _RELEASED: Final[Answer] = (Shape("RELEASE"), None, 0, None)
 _PLAIN_BEGIN: Final = Begin(Modes())
 _PLAIN_COMMIT: Final = Commit()
-_TRANSACTION_CONTROL: Final = (Begin, Commit, Rollback, SetSavepoint, Release, RollbackTo)
+TRANSACTION_CONTROL: Final = (Begin, Commit, Rollback, SetSavepoint, Release, RollbackTo)
 _MOST_CONTROLS: Final = 64
 _LONGEST_CONTROL: Final = 4096
 
@@ -75,7 +75,7 @@ class Utilities:
 
     def run(self, sql: str, statement: Control | DdlText, parameters: Parameters) -> Answer:
         """Run a parsed statement."""
-        if isinstance(statement, _TRANSACTION_CONTROL) and len(sql) <= _LONGEST_CONTROL:
+        if isinstance(statement, TRANSACTION_CONTROL) and len(sql) <= _LONGEST_CONTROL:
             self._remember_control(sql, statement)
         try:
             answer = self._run(sql, statement, parameters)

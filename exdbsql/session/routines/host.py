@@ -19,7 +19,7 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.query.functions.output_forms import with_oids_of_names
 from exdbsql.engine.query.open_query import AHEAD_ROWS, OpenQuery
 from exdbsql.engine.query.runtime.spilling.work_area import work_area
-from exdbsql.engine.routines.compiler import compile_block, compile_routine, compile_trigger
+from exdbsql.engine.routines.compiler import compile_block, compile_routine
 from exdbsql.engine.txn.routine_host import (
     NestedStatement,
     RoutineCall,
@@ -108,8 +108,9 @@ class SessionHost:
         assert routine is not None
         function = self._functions.get(call)
         if function is None or function.routine is not routine:
+            compiled = partial(compile_routine, call, self, self.session.settings.get)
             function = SessionFunction(
-                self.session, self.stack, routine, partial(self._compile, call), partial(self._owner, routine, owner)
+                self.session, self.stack, routine, compiled, partial(self._owner, routine, owner)
             )
         self._functions[call], self._by_identity[id(call)] = function, (call, function)
         return function
@@ -118,12 +119,6 @@ class SessionHost:
         """The present owner of this very definition, or `former` if DDL has renamed, replaced or dropped it."""
         known = self.session.dictionary
         return known.access.acl(routine.key).owner if routine in known.routines.get(routine.name, ()) else former
-
-    def _compile(self, call: RoutineCall | TriggerCall) -> Callable[..., Any]:
-        setting = self.session.settings.get
-        if isinstance(call, RoutineCall):
-            return compile_routine(call, self, setting)
-        return compile_trigger(call, self, setting)
 
     def _compile_block(self, body: str, txn: Transaction) -> None:
         compile_block(body, self, self.session.settings.get)(txn)

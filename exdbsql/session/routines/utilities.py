@@ -3,25 +3,19 @@
 from collections.abc import Callable
 from dataclasses import replace
 from functools import lru_cache, partial
-from typing import Any, Final, Protocol, cast
+from typing import Any, Protocol, cast
 
 from exdbsql.commands.no_effect import NoEffect
 from exdbsql.commands.planning.statement_cache import DdlText, DefinitionsChanged
 from exdbsql.commands.syntax.cluster_syntax import AlterCluster
 from exdbsql.commands.syntax.control import (
-    Begin,
-    Commit,
     Control,
     CreateTableAs,
     Discard,
     Listen,
     Modes,
     Notify,
-    Release,
-    Rollback,
-    RollbackTo,
     SetModes,
-    SetSavepoint,
     Show,
     Truncate,
 )
@@ -50,8 +44,7 @@ from exdbsql.session.routines.call_stack import CallStack
 from exdbsql.session.routines.context import RoutineSession
 from exdbsql.session.routines.statements import NestedPlan
 from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard
-
-_TRANSACTION_CONTROL: Final = (Begin, Commit, Rollback, SetSavepoint, Release, RollbackTo)
+from exdbsql.session.utilities import TRANSACTION_CONTROL
 
 
 @lru_cache(maxsize=64)
@@ -95,7 +88,7 @@ class NestedUtility:
         self.sql, self.shape = sql, Shape(self.tag)
         self._host, self._control, self._query = host, control, query
         self._may_begin = not is_dynamic and first_keywords(sql, 2) == ("SET", "TRANSACTION")
-        if isinstance(control, _TRANSACTION_CONTROL):
+        if isinstance(control, TRANSACTION_CONTROL):
             raise NotSupportedError(
                 "EXECUTE of transaction commands is not implemented"
                 if is_dynamic

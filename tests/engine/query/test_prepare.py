@@ -22,7 +22,10 @@ def database() -> Database:
 
 def test_a_text_is_prepared_once(database: Database) -> None:
     planner = Planner(database)
-    assert planner.prepare("SELECT a FROM t WHERE a = 1") is planner.prepare("SELECT a FROM t WHERE a = 1")
+    assert (
+        planner.prepare("SELECT a FROM t WHERE a = 1").statement
+        is planner.prepare("SELECT a FROM t WHERE a = 1").statement
+    )
 
 
 def test_a_shape_is_compiled_once(database: Database) -> None:
