@@ -5,6 +5,7 @@ They are those of PostgreSQL (section 53.18 of its manual), and are derived when
 """
 
 from collections.abc import Iterable, Iterator
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 from exdbsql.schema.bound.refs import holder_of, named_schemas, spelled_objects
@@ -23,7 +24,6 @@ from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.model.stored_texts import StoredText, texts_of
 from exdbsql.schema.model.table import ForeignKey, IndexDef, Table
-from exdbsql.schema.model.table_rules import has_unique_key
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.composite_types import Composite
@@ -157,16 +157,36 @@ def _table_edges(dictionary: Dictionary, table: Table) -> Edges:
         yield Edge(Ref("relation", name), Ref("relation", table.partition_of.parent), AUTOMATIC)
 
 
+def matching_keys(dictionary: Dictionary, table: Table, columns: Iterable[str]) -> list[str]:
+    """The unique keys that a foreign key to some columns can use: the primary key, other constraints, then indexes."""
+    wanted, keys = set(columns), {key.name: key.columns for key in table.certain_keys}
+    keys |= {one.name: one.column_names for one in dictionary.indexes_of(table.name) if one.unique and one.is_plain}
+    return [name for name, own in keys.items() if set(own) == wanted]
+
+
+def creation_rank(dictionary: Dictionary, key: str) -> int:
+    """A number that is higher for the later of two matching keys (:mod:`exdbsql.schema.changes.oid_seeds`)."""
+    _, *suffixes = dictionary.oid_of.seed("class", "", key).split("\0")
+    return int(suffixes[-1]) if suffixes and suffixes[-1].isdecimal() else 0
+
+
+def referenced_key(dictionary: Dictionary, key: ForeignKey) -> str | None:
+    """The oldest unique key that a foreign key can use."""
+    names = matching_keys(dictionary, dictionary.tables[key.parent], key.parent_columns)
+    return min(names, key=partial(creation_rank, dictionary), default=None)
+
+
 def _foreign_key_edges(dictionary: Dictionary, own: Ref, key: ForeignKey) -> Edges:
-    """A foreign key does not record its index. It needs the first constraint that fits, or else any one index."""
-    parent, columns = dictionary.tables[key.parent], set(key.parent_columns)
+    """A foreign key uses the oldest matching key. The first constraint, or else any index, can take its place.
+
+    REFERENCES without columns means the primary key whatever its age, and keys from releases have no known age.
+    """
     yield from _belongs_to(own, own.name, key.columns) + _to_columns(own, key.parent, key.parent_columns)
-    if unique := next((one for one in parent.certain_keys if set(one.columns) == columns), None):
-        yield Edge(own, Ref("relation", unique.name))
-    else:
-        indexes = (one for one in dictionary.indexes_of(key.parent) if has_unique_key(parent, columns, [one]))
-        serving = tuple(Ref("relation", one.name) for one in indexes)
-        yield from (Edge(own, one, substitutes=serving) for one in serving)
+    names = matching_keys(dictionary, dictionary.tables[key.parent], key.parent_columns)
+    if names and names[0] not in dictionary.indexes:
+        names = [one for one in names if one in (names[0], referenced_key(dictionary, key))]
+    serving = tuple(Ref("relation", one) for one in names)
+    yield from (Edge(own, one, substitutes=serving) for one in serving)
 
 
 def _index_edges(index: IndexDef) -> Edges:

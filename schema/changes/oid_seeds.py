@@ -4,19 +4,23 @@
 2. A new object gets another seed if its name would give it the OID of an existing one.
 3. The seed of a dropped object is removed.
 4. An enum type keeps the list of its label renames. That tells its former versions from other types of its name.
+5. The seed of a new unique key ends with a higher number than those of the keys on the same columns.
 """
 
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
+from exdbsql.schema.bound.edges import creation_rank, matching_keys
 from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.delta import sharing_oid
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.oids import LABEL_RENAMES, Oids, SeedKey, relations_of, seed_term
+from exdbsql.schema.model.partition_members import table_of_index
 from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.versioning.overrides import in_startup_schema
 
 _Place = tuple[str, str, int]
 """The schema and own name of an object, and its position among the overloads of that name."""
@@ -48,9 +52,22 @@ def with_seeds(before: Dictionary, made: Dictionary, statement: DdlStatement) ->
                 history = SeedKey(LABEL_RENAMES, key.owner, "")
                 made = _edited(made, {history: f"{key.name}\0{was.name}\0{made.oid_of.seed(*history)}"})
         for key in sorted(added.keys() - former.keys()):
+            if rank := _rank_among_keys(before, made, key):
+                made = _edited(made, {key: f"{key.name}\0{rank}"})
             while _is_taken(made, key):
-                made = _edited(made, {key: f"{made.oid_of.seed(*key)}\0{made.version}"})
+                made = _edited(made, {key: f"{made.oid_of.seed(*key)}\0{rank or made.version}"})
     return made
+
+
+def _rank_among_keys(before: Dictionary, made: Dictionary, key: SeedKey) -> int:
+    """The number of rule 5, or 0. Nodes of all releases must derive the same OIDs from a start-up schema."""
+    if key.kind != "class" or in_startup_schema() or (table := table_of_index(made, key.name)) is None:
+        return 0
+    index = made.indexes.get(key.name)
+    columns = index.column_names if index else next(one.columns for one in table.unique_keys if one.name == key.name)
+    equal = matching_keys(made, table, columns)
+    older = (one for one in equal if key.name in equal and one in before.relation_names())
+    return max((creation_rank(made, one) + 1 for one in older), default=0)
 
 
 def _listed(listed: _Lister, dictionary: Dictionary, entries: list[tuple[str, Any, Any]]) -> dict[SeedKey, _Place]:

@@ -131,9 +131,8 @@ CASES = {
 }  # fmt: skip
 
 # The objects whose rows in pg_depend differ. Each depends on the same object indirectly, which orders a dump.
-# A view's column has the base type of a domain, so PostgreSQL cannot replace the stand-in that pg_dump creates for a cycle.
 OTHER_ROWS = {
-    "domain": ["column c of materialized view a_stored", "column c of view a_column"],
+    "domain": ["column c of materialized view a_stored"],
     "collation": ["index host_c_idx", "type a_domain[]"],
     "extension type": [
         "column c of table an_array",
@@ -217,3 +216,26 @@ def test_a_dump_creates_the_used_object_first(case):
         dump = DumpScript(con._session.dictionary, "")
         run(copy, "\n".join([*dump.before_rows(), *dump.after_rows({})]))
         assert copy._session.dictionary.difference(con._session.dictionary) == []
+
+
+KEYS = {
+    "primary": ("ALTER TABLE p ADD CONSTRAINT {} PRIMARY KEY (a)", "ALTER TABLE p DROP CONSTRAINT {}"),
+    "unique": ("ALTER TABLE p ADD CONSTRAINT {} UNIQUE (a)", "ALTER TABLE p DROP CONSTRAINT {}"),
+    "index": ("CREATE UNIQUE INDEX {} ON p (a)", "DROP INDEX {}"),
+}
+
+
+@pytest.mark.parametrize("server", ["exdbsql", "postgresql"])
+@pytest.mark.parametrize(("older", "later"), [(a, b) for a in KEYS for b in KEYS if {a, b} != {"primary"}])
+def test_a_foreign_key_outlives_a_later_key(request, server, older, later):
+    con = exdbsql.connect() if server == "exdbsql" else request.getfixturevalue(server)
+    request.addfinalizer(con.close if server == "exdbsql" else con.rollback)
+    used = "SELECT conindid::regclass::text FROM pg_constraint WHERE contype = 'f'"
+    run(con, f"CREATE TABLE p (a int); {KEYS[older][0].format('older')}; CREATE TABLE c (a int REFERENCES p (a))")
+    for option in (" CASCADE", ""):
+        run(con, f"{KEYS[later][0].format('added')}; ALTER INDEX added RENAME TO later")
+        shown = con.execute(used).fetchall()
+        con.execute(KEYS[later][1].format("later") + option)
+        assert con.execute(used).fetchall() == [("older",)] == shown
+    con.execute(KEYS[older][1].format("older") + " CASCADE")
+    assert con.execute(used).fetchall() == []

@@ -7,6 +7,7 @@ from typing import Any, Final, TypeVar
 
 from exdbsql.engine.query.catalog.directory import Trait, directory_of
 from exdbsql.engine.query.functions.registry import REGISTRY, Entries
+from exdbsql.schema.bound.edges import referenced_key
 from exdbsql.schema.extensions.manifests import Manifest, manifests
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, is_temporary_name, split_name
 from exdbsql.schema.model.extensions import Extension
@@ -272,10 +273,8 @@ class CatalogSource(ABC):
 
     def referenced_index(self, key: ForeignKey) -> IndexDef | None:
         """The unique index that a foreign key refers to."""
-        parent = self.dictionary.tables[key.parent]
-        deferrable = {one.name for one in parent.unique_keys if one.deferrable}
-        unique = (one for one in self._indexes_of(parent) if one.unique and one.is_plain and one.name not in deferrable)
-        return next((index for index in unique if set(index.column_names) == set(key.parent_columns)), None)
+        name = referenced_key(self.dictionary, key)
+        return next((one for one in self._indexes_of(self.dictionary.tables[key.parent]) if one.name == name), None)
 
     def schema(self, stored: str) -> str:
         """The name of an object's schema."""

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.bound.edges import matching_keys
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.ddl_statements import DdlStatement, DropIndex
@@ -36,6 +37,4 @@ def check_referenced_keys(before: Dictionary, made: Dictionary, statement: DdlSt
 def _lacks_key(dictionary: Dictionary, table: Table | None, columns: Sequence[str]) -> bool:
     if table is None or table.partition_key is None:
         return False
-    keys = {key.name: key.columns for key in table.certain_keys}
-    keys |= {one.name: one.column_names for one in dictionary.indexes_of(table.name) if one.unique and one.is_plain}
-    return not any(set(own) == set(columns) and is_valid_index(dictionary, table, name) for name, own in keys.items())
+    return not any(is_valid_index(dictionary, table, name) for name in matching_keys(dictionary, table, columns))
