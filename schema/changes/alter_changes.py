@@ -10,13 +10,14 @@ from typing import Any
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
-from exdbsql.schema.changes import alter_constraints, alter_identity, alter_renames
+from exdbsql.schema.changes import alter_constraints, alter_identity, renames
 from exdbsql.schema.changes.action_order import in_steps, in_valid_order
 from exdbsql.schema.changes.alter_rules import column_of, require_missing_column, with_table
 from exdbsql.schema.changes.drops import without_member
-from exdbsql.schema.changes.exclusion_changes import add_exclusion
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
+from exdbsql.schema.changes.index_changes import add_exclusion
 from exdbsql.schema.changes.policy_changes import set_row_security
+from exdbsql.schema.changes.relation_changes import has_relation
 from exdbsql.schema.changes.replica_identity import before_dropping_not_null, set_replica_identity
 from exdbsql.schema.changes.table_changes import with_own_sequence
 from exdbsql.schema.changes.trigger_changes import require_no_constraint_trigger, set_firing
@@ -58,7 +59,7 @@ from exdbsql.schema.model.expressions import (
     generated_expression,
     referenced_columns,
 )
-from exdbsql.schema.model.object_errors import in_use, wrong_kind
+from exdbsql.schema.model.object_errors import in_use
 from exdbsql.schema.model.parts import value_of, with_entries
 from exdbsql.schema.model.refs import Ref
 from exdbsql.schema.model.stored_texts import StoredText, with_texts
@@ -76,10 +77,8 @@ def alter_table(dictionary: Dictionary, stmt: AlterTable) -> Dictionary:
     """The dictionary after all actions; its version is one higher, or the same where nothing changed."""
     if stmt.name not in dictionary.tables:
         refuse_system_relation(stmt.name, "altering")
-        if stmt.if_exists and stmt.name not in dictionary.relation_names():
-            return dictionary
-        if stmt.name in dictionary.relation_names():
-            raise wrong_kind(stmt.name, "a table")
+    if not has_relation(dictionary, stmt.name, "table", if_exists=stmt.if_exists):
+        return dictionary
     return _with_actions(dictionary, ordered(dictionary, stmt))
 
 
@@ -319,9 +318,9 @@ _ACTIONS: dict[type[AlterAction], Callable[..., Dictionary]] = {
     DropExpression: _drop_expression,
     DropColumn: _drop_column,
     DropConstraint: _drop_constraint,
-    RenameTable: alter_renames.rename_table,
-    RenameColumn: alter_renames.rename_column,
-    RenameConstraint: alter_renames.rename_constraint,
+    RenameTable: lambda dictionary, table, action: renames.rename_relation(dictionary, table.name, action.name),
+    RenameColumn: renames.rename_column,
+    RenameConstraint: renames.rename_constraint,
     SetType: _set_types,
     SetDefault: _set_default,
     SetFiring: set_firing,

@@ -1,6 +1,7 @@
 """Dispatches a DDL statement to the function that applies it."""
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final
 
 from exdbsql.schema.bound.changes import changes_of
@@ -12,7 +13,7 @@ from exdbsql.schema.changes.dependents import with_dependents, without_lost
 from exdbsql.schema.changes.enum_changes import alter_domain, alter_type
 from exdbsql.schema.changes.extension_changes import EXTENSION_CHANGES
 from exdbsql.schema.changes.extension_uses import require_extensions
-from exdbsql.schema.changes.index_changes import alter_index, create_index, drop_indexes
+from exdbsql.schema.changes.index_changes import alter_index, create_index
 from exdbsql.schema.changes.materialized_views import (
     MATERIALIZED_VIEW_CHANGES,
     require_applicable,
@@ -25,12 +26,10 @@ from exdbsql.schema.changes.object_changes import (
     create_sequence,
     create_type,
     create_view,
-    drop_sequences,
     drop_types,
-    drop_views,
     no_effect,
+    set_view_options,
 )
-from exdbsql.schema.changes.object_renames import rename_view
 from exdbsql.schema.changes.oid_seeds import with_seeds
 from exdbsql.schema.changes.other_relations import for_actual_kind
 from exdbsql.schema.changes.ownership import authorize_ddl, renames_relation, with_owners
@@ -38,11 +37,11 @@ from exdbsql.schema.changes.partition_statements import partition_steps, with_fo
 from exdbsql.schema.changes.policy_changes import POLICY_CHANGES
 from exdbsql.schema.changes.privilege_changes import change_access
 from exdbsql.schema.changes.publication_changes import PUBLICATION_CHANGES
+from exdbsql.schema.changes.relation_changes import drop_relations
+from exdbsql.schema.changes.renames import rename_view
 from exdbsql.schema.changes.schema_objects import OBJECT_CHANGES
-from exdbsql.schema.changes.statistics_changes import with_current_statistics
-from exdbsql.schema.changes.table_changes import create_table, drop_tables
+from exdbsql.schema.changes.table_changes import create_table
 from exdbsql.schema.changes.type_rules import require_independent_domain
-from exdbsql.schema.changes.view_options import set_view_options
 from exdbsql.schema.changes.virtual_columns import check_virtual_columns
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model import ddl_statements as ddl
@@ -78,11 +77,11 @@ from exdbsql.schema.versioning.overrides import overridable
 
 _CHANGES: Final[dict[type[DdlStatement], Callable[[Dictionary, Any], Dictionary]]] = {
     CreateTable: create_table,
-    DropTable: drop_tables,
+    DropTable: partial(drop_relations, "table"),
     AlterTable: alter_table,
     CreateIndex: create_index,
     AlterIndex: alter_index,
-    DropIndex: drop_indexes,
+    DropIndex: partial(drop_relations, "index"),
     CreateType: create_type,
     AlterType: alter_type,
     DropType: drop_types,
@@ -91,11 +90,11 @@ _CHANGES: Final[dict[type[DdlStatement], Callable[[Dictionary, Any], Dictionary]
     DropDomain: drop_types,
     CreateSequence: create_sequence,
     AlterSequence: alter_sequence,
-    DropSequence: drop_sequences,
+    DropSequence: partial(drop_relations, "sequence"),
     CreateView: create_view,
     AlterView: rename_view,
     SetViewOptions: set_view_options,
-    DropView: drop_views,
+    DropView: partial(drop_relations, "view"),
     CommentOn: comment_on,
     NoEffect: no_effect,
     **MATERIALIZED_VIEW_CHANGES,
@@ -160,7 +159,7 @@ def _completed(dictionary: Dictionary, made: Dictionary, stmt: DdlStatement) -> 
         made = with_dependents(dictionary, with_current_types(dictionary, made, stmt), stmt)
         made = with_owners(dictionary, made, stmt)
     made = with_followed_partitions(dictionary, made, stmt)
-    made = with_key_rules(dictionary, with_current_statistics(made, stmt))
+    made = with_key_rules(dictionary, made)
     require_ordinary_parents(dictionary, made)
     require_extensions(dictionary, made)
     check_virtual_columns(dictionary, made)

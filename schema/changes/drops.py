@@ -85,12 +85,6 @@ def without_objects(dictionary: Dictionary, targets: Iterable[Ref], *, cascade: 
     return removed(dictionary, found.gone)
 
 
-def without_relations(dictionary: Dictionary, names: Iterable[str], *, cascade: bool) -> Dictionary:
-    """Like `without_objects`, for those of some relations that exist."""
-    known = dictionary.relation_names()
-    return without_objects(dictionary, (Ref("relation", name) for name in names if name in known), cascade=cascade)
-
-
 @overridable
 def without_owned(dictionary: Dictionary, owned: Sequence[ObjectKey], *, cascade: bool) -> Dictionary:
     """Like `without_objects`, given the keys of their owners and privileges. Databases and languages remain."""

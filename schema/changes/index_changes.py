@@ -1,17 +1,14 @@
-"""Applies CREATE INDEX, ALTER INDEX and DROP INDEX to a dictionary."""
+"""Creates and alters indexes. An EXCLUDE constraint is an entry among them, under the constraint's name."""
 
-from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
-from exdbsql.schema.changes.drops import without_relations
-from exdbsql.schema.changes.object_renames import rename_index
+from exdbsql.schema.changes.renames import rename_index
 from exdbsql.schema.changes.type_rules import require_no_composite
-from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.lexer.identifiers import did_you_mean
-from exdbsql.schema.model.ddl_statements import AlterIndex, CreateIndex, DropIndex
+from exdbsql.schema.errors import DdlNotSupportedError
+from exdbsql.schema.model.ddl_statements import AlterIndex, CreateIndex
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import wrong_kind
-from exdbsql.schema.model.partition_members import table_of_index
-from exdbsql.schema.model.table_rules import complete_index
+from exdbsql.schema.model.relation_names import TakenNames
+from exdbsql.schema.model.table import IndexDef, Table, TableKind
+from exdbsql.schema.model.table_rules import complete_index, require_new_constraint
 from exdbsql.schema.structures.copies import replace
 
 
@@ -38,20 +35,16 @@ def alter_index(dictionary: Dictionary, stmt: AlterIndex) -> Dictionary:
     return dictionary if index == old else dictionary.changed(indexes=dictionary.indexes.set(index.name, index))
 
 
-def drop_indexes(dictionary: Dictionary, stmt: DropIndex) -> Dictionary:
-    """The dictionary without the indexes."""
-    for name in stmt.names:
-        if table_of_index(dictionary, name) is None:
-            _refuse(dictionary, name, if_exists=stmt.if_exists)
-    return without_relations(dictionary, stmt.names, cascade=stmt.cascade)
-
-
-def _refuse(dictionary: Dictionary, name: str, *, if_exists: bool) -> None:
-    """Raises unless the index simply does not exist and need not."""
-    if name in dictionary.relation_names():
-        right = f"Use DROP {dictionary.kind_of_relation(name)} to remove it."
-        raise wrong_kind(name, "an index", right)
-    if not if_exists:
-        message = f'index "{name}" does not exist'
-        hint = did_you_mean(name, dictionary.indexes)
-        raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT, hint=hint)
+def add_exclusion(dictionary: Dictionary, table: Table, index: IndexDef) -> Dictionary:
+    """The dictionary with the constraint. The engine checks its method and operators."""
+    if table.kind is TableKind.DISTRIBUTED:
+        raise DdlNotSupportedError(
+            f"an EXCLUDE constraint on DISTRIBUTED table {table.name} is not supported",
+            hint="Nodes write to such a table without seeing each other's rows. Use a replicated or LOCAL table.",
+        )
+    names = dictionary.constraint_names(table)
+    if index.name:
+        require_new_constraint(table.name, index.name, table.constraint_names)
+    index = complete_index(replace(index, table=table.name), table, TakenNames(dictionary.relation_names(), names))
+    require_no_composite(index.name, dictionary.types)
+    return dictionary.changed(indexes=dictionary.indexes.set(index.name, index))

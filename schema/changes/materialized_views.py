@@ -6,7 +6,8 @@ from typing import Any, Final
 from exdbsql.schema.changes.alter_changes import alter_table
 from exdbsql.schema.changes.alter_rules import with_table
 from exdbsql.schema.changes.object_changes import create_view
-from exdbsql.schema.changes.table_changes import create_table, drop_tables
+from exdbsql.schema.changes.relation_changes import drop_relations
+from exdbsql.schema.changes.table_changes import create_table
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.ddl_actions import RenameColumn, RenameTable, SetReplicaIdentity, StorageSetting
@@ -39,7 +40,7 @@ def _alter(dictionary: Dictionary, statement: ddl.AlterMaterializedView) -> Dict
 def _drop(dictionary: Dictionary, statement: ddl.DropMaterializedView) -> Dictionary:
     for name in statement.names:
         require_materialized_view(dictionary, name)
-    return drop_tables(dictionary, statement)
+    return drop_relations("table", dictionary, statement)
 
 
 MATERIALIZED_VIEW_CHANGES: Final[dict[type[ddl.DdlStatement], _Change]] = {

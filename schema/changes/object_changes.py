@@ -1,12 +1,11 @@
 """Applies DDL for types, sequences, views and comments to a dictionary."""
 
-from collections.abc import Iterable
-
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
-from exdbsql.schema.changes.drops import without_objects, without_relations
-from exdbsql.schema.changes.object_renames import rename_relation
+from exdbsql.schema.changes.drops import without_objects
 from exdbsql.schema.changes.range_changes import with_range_members
+from exdbsql.schema.changes.relation_changes import has_relation
+from exdbsql.schema.changes.renames import rename_relation
 from exdbsql.schema.changes.type_rules import (
     check_composite,
     require_domain,
@@ -16,7 +15,7 @@ from exdbsql.schema.changes.type_rules import (
 )
 from exdbsql.schema.changes.uses import views_reading
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.lexer.identifiers import did_you_mean
+from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_statements import (
     AlterSequence,
     CommentOn,
@@ -24,9 +23,7 @@ from exdbsql.schema.model.ddl_statements import (
     CreateType,
     CreateView,
     DropDomain,
-    DropSequence,
     DropType,
-    DropView,
     NoEffect,
 )
 from exdbsql.schema.model.dictionary import Dictionary
@@ -84,14 +81,12 @@ def create_sequence(dictionary: Dictionary, stmt: CreateSequence) -> Dictionary:
 
 def alter_sequence(dictionary: Dictionary, stmt: AlterSequence) -> Dictionary:
     """The dictionary with the sequence changed; a new version even where only RESTART was said."""
-    sequence = dictionary.sequences.get(stmt.name)
-    if sequence is None:
-        if stmt.if_exists and stmt.name not in dictionary.relation_names():
-            return dictionary
-        raise _missing(dictionary, stmt.name, "sequence", dictionary.sequences)
+    if not has_relation(dictionary, stmt.name, "sequence", if_exists=stmt.if_exists, noun="sequence"):
+        return dictionary
     if stmt.new_name is not None:
-        return rename_relation(dictionary, stmt, "SEQUENCE")
-    made = _with_owner(dictionary, altered_sequence(sequence, stmt.options), stmt.options.owned_by)
+        return rename_relation(dictionary, stmt.name, stmt.new_name)
+    made = altered_sequence(dictionary.sequences[stmt.name], stmt.options)
+    made = _with_owner(dictionary, made, stmt.options.owned_by)
     return dictionary.changed(sequences=dictionary.sequences.set(made.name, made))
 
 
@@ -116,19 +111,10 @@ def _is_identity(dictionary: Dictionary, sequence: Sequence) -> bool:
     return dictionary.tables[table].column(column).identity is not None
 
 
-def drop_sequences(dictionary: Dictionary, stmt: DropSequence) -> Dictionary:
-    """The dictionary without the sequences, which no identity column may use."""
-    gone = {name for name in stmt.names if name in dictionary.sequences}
-    _require_known(dictionary, set(stmt.names) - gone, "sequence", dictionary.sequences, stmt.if_exists)
-    return without_relations(dictionary, stmt.names, cascade=stmt.cascade)
-
-
 def create_view(dictionary: Dictionary, stmt: CreateView) -> Dictionary:
     """The dictionary with the view; whether its query makes sense is for the layer above to say."""
     name = stmt.view.name
-    if stmt.or_replace and name not in dictionary.views and name in dictionary.relation_names():
-        raise _missing(dictionary, name, "view", ())
-    if not (stmt.or_replace and name in dictionary.views):
+    if not (stmt.or_replace and has_relation(dictionary, name, "view", if_exists=True)):
         require_new_relation(name, dictionary.relation_names())
         require_no_such_type(name, dictionary.types)
     for relation in sorted(read_relations(stmt.view.query)):
@@ -143,30 +129,27 @@ def create_view(dictionary: Dictionary, stmt: CreateView) -> Dictionary:
     return dictionary.changed(views=dictionary.views.set(name, view))
 
 
-def drop_views(dictionary: Dictionary, stmt: DropView) -> Dictionary:
-    """The dictionary without the views."""
-    gone = {name for name in stmt.names if name in dictionary.views}
-    _require_known(dictionary, set(stmt.names) - gone, "view", dictionary.views, stmt.if_exists)
-    return without_relations(dictionary, stmt.names, cascade=stmt.cascade)
-
-
-def _require_known(dictionary: Dictionary, missing: set[str], what: str, known: Iterable[str], if_exists: bool) -> None:
-    for name in sorted(missing):
-        if not if_exists or name in dictionary.relation_names():
-            raise _missing(dictionary, name, what, known)
-
-
-def _missing(dictionary: Dictionary, name: str, what: str, known: Iterable[str]) -> ProgrammingError:
-    if name in dictionary.relation_names():
-        return wrong_kind(name, f"a {what}")
-    message = f'{what} "{name}" does not exist'
-    return ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_TABLE, hint=did_you_mean(name, known))
+def set_view_options(dictionary: Dictionary, statement: ddl.SetViewOptions) -> Dictionary:
+    """The dictionary after ALTER VIEW ... SET, RESET or ALTER COLUMN."""
+    if not has_relation(dictionary, statement.name, "view", if_exists=statement.if_exists):
+        return dictionary
+    name, view, access = statement.name, dictionary.views[statement.name], dictionary.access
+    options = access.view_options - {(name, option) for option in statement.options}
+    options |= {(name, option) for option, on in statement.options.items() if on}
+    defaults = dict((*view.defaults, *statement.defaults))
+    made = replace(
+        view,
+        check_option=view.check_option if statement.check_option is None else statement.check_option,
+        defaults=tuple(sorted((column, text) for column, text in defaults.items() if text is not None)),
+    )
+    views = dictionary.views if made == view else dictionary.views.set(name, made)
+    return dictionary.changed(views=views, access=replace(access, view_options=options))
 
 
 def no_effect(dictionary: Dictionary, stmt: NoEffect) -> Dictionary:
     """The same dictionary, if the relation that the statement names exists."""
     if stmt.relation is not None and stmt.relation not in dictionary.relation_names():
-        raise _missing(dictionary, stmt.relation, "relation", dictionary.relation_names())
+        raise undefined_relation(stmt.relation, dictionary.relation_names())
     return dictionary
 
 
@@ -191,4 +174,6 @@ def _nothing_to_comment(dictionary: Dictionary, key: CommentKey) -> ProgrammingE
         return ProgrammingError(message, sqlstate=code)
     if key.kind == "TYPE":
         return undefined_type(key.name, dictionary.types)
-    return _missing(dictionary, key.name, key.kind.lower(), ())
+    if key.name in dictionary.relation_names():
+        return wrong_kind(key.name, f"a {key.kind.lower()}")
+    return ProgrammingError(f'{key.kind.lower()} "{key.name}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)

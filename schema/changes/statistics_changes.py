@@ -1,4 +1,4 @@
-"""Checks new statistics objects, and makes them follow their tables."""
+"""Checks new statistics objects."""
 
 from typing import Final
 
@@ -6,16 +6,13 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.binder import checked_definition
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import is_temporary_name
-from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.collate_clauses import collate_clauses
-from exdbsql.schema.model.ddl_actions import RenameColumn
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import check_expression, with_renamed_columns
+from exdbsql.schema.model.expressions import check_expression
 from exdbsql.schema.model.references import code_references
 from exdbsql.schema.model.schema_objects import ExtendedStatistics
 from exdbsql.schema.model.stored_texts import StoredText
-from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_expression
 
@@ -58,14 +55,3 @@ def check_statistics(dictionary: Dictionary, made: ExtendedStatistics, role: str
         raise ProgrammingError(
             "duplicate column or expression in statistics definition", sqlstate=sqlstate.DUPLICATE_COLUMN
         )
-
-
-def with_current_statistics(made: Dictionary, statement: ddl.DdlStatement) -> Dictionary:
-    """`made`, whose statistics objects follow renamed columns."""
-    if made.statistics and isinstance(statement, ddl.AlterTable):
-        renames = {one.name: one.new_name for one in statement.actions if isinstance(one, RenameColumn)}
-        for name in made.structure.keys(("columns", statement.name), "statistics"):
-            one = made.statistics[name]
-            if (keys := tuple(with_renamed_columns(key, renames) for key in one.keys)) != one.keys:
-                made = replace(made, statistics=made.statistics.set(name, one._replace(keys=keys)))
-    return made

@@ -1,16 +1,13 @@
-"""Applies CREATE TABLE and DROP TABLE to a dictionary."""
+"""Applies CREATE TABLE to a dictionary."""
 
 from collections.abc import Container
 
-from exdbsql.schema.catalogs.read_only import refuse_system_relation
-from exdbsql.schema.changes.drops import without_relations
-from exdbsql.schema.changes.exclusion_changes import add_exclusion
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
+from exdbsql.schema.changes.index_changes import add_exclusion
 from exdbsql.schema.changes.type_rules import require_no_such_type, require_types
 from exdbsql.schema.lexer.identifiers import combined_name, quote_name, quote_text
-from exdbsql.schema.model.ddl_statements import CreateTable, DropTable
+from exdbsql.schema.model.ddl_statements import CreateTable
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import undefined_relation, wrong_kind
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.sequences import SequenceOptions, made_sequence
 from exdbsql.schema.model.table import Sequence, Table
@@ -58,21 +55,3 @@ def with_own_sequence(
         columns = tuple(replace(c, default=default, not_null=True) if c.name == column else c for c in table.columns)
         table = replace(table, columns=columns)
     return table, sequence
-
-
-def drop_tables(dictionary: Dictionary, stmt: DropTable) -> Dictionary:
-    """The dictionary without the tables."""
-    for name in stmt.names:
-        if name not in dictionary.tables:
-            _require_may_be_missing(dictionary, name, stmt.if_exists)
-    return without_relations(dictionary, stmt.names, cascade=stmt.cascade)
-
-
-def _require_may_be_missing(dictionary: Dictionary, name: str, if_exists: bool) -> None:
-    if name in dictionary.relation_names():
-        found = dictionary.kind_of_relation(name)
-        hint = f"Use DROP {found} to remove it." if found != "CONSTRAINT" else None
-        raise wrong_kind(name, "a table", hint)
-    if not if_exists:
-        refuse_system_relation(name, "dropping")
-        raise undefined_relation(name, dictionary.tables)
