@@ -25,32 +25,8 @@ from exdbsql.schema.changes.type_rules import require_types
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model.counters import check_new_type, fixed_counters
-from exdbsql.schema.model.ddl_actions import (
-    AddColumn,
-    AddConstraint,
-    AddIdentity,
-    AlterAction,
-    AlterConstraint,
-    DropColumn,
-    DropConstraint,
-    DropExpression,
-    DropIdentity,
-    RenameColumn,
-    RenameConstraint,
-    RenameTable,
-    SetDefault,
-    SetExpression,
-    SetFiring,
-    SetIdentity,
-    SetNotNull,
-    SetReplicaIdentity,
-    SetRowSecurity,
-    SetType,
-    StorageSetting,
-    UseIndex,
-    ValidateConstraint,
-)
 from exdbsql.schema.model.ddl_statements import AlterTable
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import (
@@ -94,7 +70,7 @@ def _with_actions(dictionary: Dictionary, stmt: AlterTable) -> Dictionary:
     return made if made is dictionary else replace(made, version=dictionary.version + 1)
 
 
-def _add_column(dictionary: Dictionary, table: Table, action: AddColumn) -> Dictionary:
+def _add_column(dictionary: Dictionary, table: Table, action: actions.AddColumn) -> Dictionary:
     column = action.column
     if table.has_column(column.name):
         if action.if_not_exists:
@@ -119,7 +95,7 @@ def _add_column(dictionary: Dictionary, table: Table, action: AddColumn) -> Dict
     return changed
 
 
-def _add_constraint(dictionary: Dictionary, table: Table, action: AddConstraint) -> Dictionary:
+def _add_constraint(dictionary: Dictionary, table: Table, action: actions.AddConstraint) -> Dictionary:
     constraint = action.constraint
     for name in action.include:
         column_of(table, name)
@@ -140,22 +116,24 @@ def _add_constraint(dictionary: Dictionary, table: Table, action: AddConstraint)
     return with_table(dictionary, replace(table, foreign_keys=(*table.foreign_keys, constraint)))
 
 
-def _use_index(dictionary: Dictionary, table: Table, action: UseIndex) -> Dictionary:
+def _use_index(dictionary: Dictionary, table: Table, action: actions.UseIndex) -> Dictionary:
     added = alter_constraints.key_of_index(dictionary, table, action)
     others = dictionary.indexes.without((action.index,))
     made = _add_constraint(dictionary.changed(indexes=others), table, added)
     if dictionary.replica_identities.get(table.name) == ("i", action.index) and not action.deferrable:
-        made = set_replica_identity(made, made.tables[table.name], SetReplicaIdentity("i", added.constraint.name))
+        made = set_replica_identity(
+            made, made.tables[table.name], actions.SetReplicaIdentity("i", added.constraint.name)
+        )
     return alter_constraints.after_replacing(dictionary, made, dictionary.indexes[action.index], added.constraint.name)
 
 
-def _alter_constraint(dictionary: Dictionary, table: Table, action: AlterConstraint) -> Dictionary:
+def _alter_constraint(dictionary: Dictionary, table: Table, action: actions.AlterConstraint) -> Dictionary:
     _require_constraint(dictionary, table, action.name)
     made = alter_constraints.with_timing(table, action)
     return dictionary if made == table else with_table(dictionary, made)
 
 
-def _drop_column(dictionary: Dictionary, table: Table, action: DropColumn) -> Dictionary:
+def _drop_column(dictionary: Dictionary, table: Table, action: actions.DropColumn) -> Dictionary:
     name = action.name
     if action.if_exists and not table.has_column(name):
         return dictionary
@@ -173,7 +151,7 @@ def _require_constraint(dictionary: Dictionary, table: Table, name: str) -> None
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT, hint=hint)
 
 
-def _validate_constraint(dictionary: Dictionary, table: Table, action: ValidateConstraint) -> Dictionary:
+def _validate_constraint(dictionary: Dictionary, table: Table, action: actions.ValidateConstraint) -> Dictionary:
     name, valid = action.name, action.is_valid
     _require_constraint(dictionary, table, name)
     if name not in table.constraint_names or any(key.name == name for key in table.unique_keys):
@@ -183,7 +161,7 @@ def _validate_constraint(dictionary: Dictionary, table: Table, action: ValidateC
     return dictionary if made == table else with_table(dictionary, made)
 
 
-def _set_storage(dictionary: Dictionary, table: Table, action: StorageSetting) -> Dictionary:
+def _set_storage(dictionary: Dictionary, table: Table, action: actions.StorageSetting) -> Dictionary:
     if action.column is not None:
         column_of(table, action.column)
     indexes = [key.name for key in table.unique_keys] + [index.name for index in dictionary.indexes_of(table.name)]
@@ -199,7 +177,7 @@ def _set_storage(dictionary: Dictionary, table: Table, action: StorageSetting) -
     return dictionary if made == table else with_table(dictionary, made)
 
 
-def _drop_constraint(dictionary: Dictionary, table: Table, action: DropConstraint) -> Dictionary:
+def _drop_constraint(dictionary: Dictionary, table: Table, action: actions.DropConstraint) -> Dictionary:
     if action.name not in dictionary.constraint_names(table):
         require_no_constraint_trigger(dictionary, table, bare_name(action.name))
         if action.if_exists:
@@ -212,13 +190,13 @@ def _with_column(table: Table, column: Column) -> Table:
     return replace(table, columns=tuple(column if c.name == column.name else c for c in table.columns))
 
 
-def _set_types(dictionary: Dictionary, table: Table, *actions: SetType) -> Dictionary:
+def _set_types(dictionary: Dictionary, table: Table, *changes: actions.SetType) -> Dictionary:
     made = table
-    for action in actions:
+    for action in changes:
         made = _with_column(made, _retyped_column(dictionary, table, action))
     require_types(made, dictionary)
     changed = with_typed_constants(with_table(dictionary, made), dictionary, table.name)
-    for action in actions:
+    for action in changes:
         if not action.only_trims and (default := changed.tables[table.name].column(action.name).default):
             default_expression(default, action.type)
         changed = alter_identity.with_sequence_type(changed, made, action.name)
@@ -227,7 +205,7 @@ def _set_types(dictionary: Dictionary, table: Table, *actions: SetType) -> Dicti
     return changed
 
 
-def _retyped_column(dictionary: Dictionary, table: Table, action: SetType) -> Column:
+def _retyped_column(dictionary: Dictionary, table: Table, action: actions.SetType) -> Column:
     column = column_of(table, action.name)
     if action.only_trims:
         return replace(column, type=action.type)
@@ -259,7 +237,7 @@ def with_typed_constants(made: Dictionary, before: Dictionary, table: str) -> Di
     return replace(made, **with_entries(made, {one: new for one, new in values.items() if new != value_of(made, *one)}))
 
 
-def _set_default(dictionary: Dictionary, table: Table, action: SetDefault) -> Dictionary:
+def _set_default(dictionary: Dictionary, table: Table, action: actions.SetDefault) -> Dictionary:
     column = column_of(table, action.name)
     for refused, what in ((column.generated, "a generated column"), (column.identity, "an identity column")):
         if refused is not None:
@@ -271,7 +249,7 @@ def _set_default(dictionary: Dictionary, table: Table, action: SetDefault) -> Di
     return with_table(dictionary, _with_column(table, replace(column, default=default)))
 
 
-def _set_expression(dictionary: Dictionary, table: Table, action: SetExpression) -> Dictionary:
+def _set_expression(dictionary: Dictionary, table: Table, action: actions.SetExpression) -> Dictionary:
     column = column_of(table, action.name)
     if column.generated is None:
         message = f'column "{action.name}" of relation "{table.name}" is not a generated column'
@@ -281,7 +259,7 @@ def _set_expression(dictionary: Dictionary, table: Table, action: SetExpression)
     return with_table(dictionary, _with_column(table, replace(column, generated=action.expression)))
 
 
-def _drop_expression(dictionary: Dictionary, table: Table, action: DropExpression) -> Dictionary:
+def _drop_expression(dictionary: Dictionary, table: Table, action: actions.DropExpression) -> Dictionary:
     column = column_of(table, action.name)
     if column.is_virtual:
         raise NotSupportedError("ALTER TABLE / DROP EXPRESSION is not supported for virtual generated columns")
@@ -293,7 +271,7 @@ def _drop_expression(dictionary: Dictionary, table: Table, action: DropExpressio
     raise ProgrammingError(message, sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE)
 
 
-def _set_not_null(dictionary: Dictionary, table: Table, action: SetNotNull) -> Dictionary:
+def _set_not_null(dictionary: Dictionary, table: Table, action: actions.SetNotNull) -> Dictionary:
     column = column_of(table, action.name)
     primary = table.declared_primary_key
     if not action.not_null and primary is not None and action.name in primary.columns:
@@ -309,27 +287,27 @@ def _set_not_null(dictionary: Dictionary, table: Table, action: SetNotNull) -> D
     return with_table(dictionary, _with_column(table, replace(column, not_null=action.not_null)))
 
 
-_ACTIONS: dict[type[AlterAction], Callable[..., Dictionary]] = {
-    AddColumn: _add_column,
-    AddConstraint: _add_constraint,
-    UseIndex: _use_index,
-    AlterConstraint: _alter_constraint,
-    SetExpression: _set_expression,
-    DropExpression: _drop_expression,
-    DropColumn: _drop_column,
-    DropConstraint: _drop_constraint,
-    RenameTable: lambda dictionary, table, action: renames.rename_relation(dictionary, table.name, action.name),
-    RenameColumn: renames.rename_column,
-    RenameConstraint: renames.rename_constraint,
-    SetType: _set_types,
-    SetDefault: _set_default,
-    SetFiring: set_firing,
-    SetReplicaIdentity: set_replica_identity,
-    SetRowSecurity: set_row_security,
-    SetNotNull: _set_not_null,
-    ValidateConstraint: _validate_constraint,
-    AddIdentity: alter_identity.add_identity,
-    SetIdentity: alter_identity.set_identity,
-    DropIdentity: alter_identity.drop_identity,
-    StorageSetting: _set_storage,
+_ACTIONS: dict[type[actions.AlterAction], Callable[..., Dictionary]] = {
+    actions.AddColumn: _add_column,
+    actions.AddConstraint: _add_constraint,
+    actions.UseIndex: _use_index,
+    actions.AlterConstraint: _alter_constraint,
+    actions.SetExpression: _set_expression,
+    actions.DropExpression: _drop_expression,
+    actions.DropColumn: _drop_column,
+    actions.DropConstraint: _drop_constraint,
+    actions.RenameTable: lambda dictionary, table, action: renames.rename_relation(dictionary, table.name, action.name),
+    actions.RenameColumn: renames.rename_column,
+    actions.RenameConstraint: renames.rename_constraint,
+    actions.SetType: _set_types,
+    actions.SetDefault: _set_default,
+    actions.SetFiring: set_firing,
+    actions.SetReplicaIdentity: set_replica_identity,
+    actions.SetRowSecurity: set_row_security,
+    actions.SetNotNull: _set_not_null,
+    actions.ValidateConstraint: _validate_constraint,
+    actions.AddIdentity: alter_identity.add_identity,
+    actions.SetIdentity: alter_identity.set_identity,
+    actions.DropIdentity: alter_identity.drop_identity,
+    actions.StorageSetting: _set_storage,
 }

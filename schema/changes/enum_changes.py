@@ -6,14 +6,7 @@ from exdbsql.schema.changes.moves import with_new_names
 from exdbsql.schema.changes.type_rules import enum_of, require_domain, require_new_type, tables_with_type, type_names
 from exdbsql.schema.errors import ConflictError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean, quote_text
-from exdbsql.schema.model.ddl_statements import (
-    AddLabel,
-    AlterDomain,
-    AlterType,
-    ChangeAttributes,
-    RenameLabel,
-    RenameType,
-)
+from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.object_errors import undefined_type, wrong_kind
 from exdbsql.schema.model.search_path import find_type
@@ -24,7 +17,7 @@ from exdbsql.schema.types.enum_types import check_labels
 from exdbsql.schema.types.sql_types import SqlType, array_of, enum_type
 
 
-def alter_type(dictionary: Dictionary, stmt: AlterType) -> Dictionary:
+def alter_type(dictionary: Dictionary, stmt: ddl.AlterType) -> Dictionary:
     """The dictionary with the type changed, in the tables that use it too.
 
     Raises ProgrammingError: 42704, 42710, 22023, 42602.
@@ -36,44 +29,46 @@ def alter_type(dictionary: Dictionary, stmt: AlterType) -> Dictionary:
     if old is None:
         raise undefined_type(stmt.name, dictionary.types)
     action = stmt.action
-    if isinstance(action, ChangeAttributes):
+    if isinstance(action, ddl.ChangeAttributes):
         return change_attributes(dictionary, old, action)
     made = altered_type(old, action)
     if made is old:
         return dictionary
-    if isinstance(action, RenameType):
+    if isinstance(action, ddl.RenameType):
         require_new_type(action.name, type_names(dictionary))
         return with_new_names(dictionary, type={old.name: action.name})
-    if not isinstance(action, RenameLabel):
+    if not isinstance(action, ddl.RenameLabel):
         return _with_type(dictionary, old, made, None)
     require_not_stored(dictionary, old.name, nested=True)
     return _with_type(dictionary, old, made, action)
 
 
-def alter_domain(dictionary: Dictionary, stmt: AlterDomain) -> Dictionary:
+def alter_domain(dictionary: Dictionary, stmt: ddl.AlterDomain) -> Dictionary:
     """The dictionary with the domain changed, in the tables that use it too."""
     if require_domain(stmt.old.name, dictionary.types) != stmt.old:
         raise ConflictError(f"another transaction changed domain {stmt.old}", hint="Run the transaction again.")
     return dictionary if stmt.new == stmt.old else _with_type(dictionary, stmt.old, stmt.new, None)
 
 
-def altered_type(old: SqlType, action: AddLabel | RenameLabel | RenameType | ChangeAttributes) -> SqlType:
+def altered_type(
+    old: SqlType, action: ddl.AddLabel | ddl.RenameLabel | ddl.RenameType | ddl.ChangeAttributes
+) -> SqlType:
     """The type itself after ALTER TYPE. Raises ProgrammingError: 42710, 22023, 42602."""
     labels = list(old.labels or ())
-    if isinstance(action, RenameType):
+    if isinstance(action, ddl.RenameType):
         return replace(old, name=action.name)
-    if isinstance(action, ChangeAttributes):
+    if isinstance(action, ddl.ChangeAttributes):
         return with_attributes(old, action)
     if not old.is_enum:
         raise wrong_kind(old.name, "an enum")
-    if isinstance(action, RenameLabel):
+    if isinstance(action, ddl.RenameLabel):
         return enum_type(old.name, _with_renamed(labels, action))
     if action.label in labels and action.if_not_exists:
         return old
     return enum_type(old.name, _with_label(labels, action))
 
 
-def _with_label(labels: list[str], action: AddLabel) -> list[str]:
+def _with_label(labels: list[str], action: ddl.AddLabel) -> list[str]:
     if action.label in labels:
         message = f'enum label "{action.label}" already exists'
         raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_OBJECT)
@@ -85,7 +80,7 @@ def _with_label(labels: list[str], action: AddLabel) -> list[str]:
     return made
 
 
-def _with_renamed(labels: list[str], action: RenameLabel) -> list[str]:
+def _with_renamed(labels: list[str], action: ddl.RenameLabel) -> list[str]:
     place = _place(labels, action.label)
     if action.new_label in labels:
         message = f'enum label "{action.new_label}" already exists'
@@ -102,7 +97,7 @@ def _place(labels: list[str], label: str) -> int:
     return labels.index(label)
 
 
-def _with_type(dictionary: Dictionary, old: SqlType, made: SqlType, renamed: RenameLabel | None) -> Dictionary:
+def _with_type(dictionary: Dictionary, old: SqlType, made: SqlType, renamed: ddl.RenameLabel | None) -> Dictionary:
     """The dictionary with the type replaced, also in its columns. A default that is a renamed label follows."""
 
     def column(one: Column) -> Column:

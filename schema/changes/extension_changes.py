@@ -1,8 +1,5 @@
 """Applies the statements on extensions. Each function checks its own privileges."""
 
-from collections.abc import Callable
-from typing import Any, Final
-
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.drops import without_objects
 from exdbsql.schema.changes.extension_uses import duplicate_function
@@ -19,7 +16,8 @@ from exdbsql.schema.model.refs import Ref
 from exdbsql.schema.structures.copies import replace
 
 
-def _create(dictionary: Dictionary, statement: ddl.CreateExtension) -> Dictionary:
+def create(dictionary: Dictionary, statement: ddl.CreateExtension) -> Dictionary:
+    """The dictionary after CREATE EXTENSION."""
     name, role, access = statement.name, statement.role, dictionary.access
     manifest = extensions()[bare_name(name)]
     if name in dictionary.extensions:
@@ -76,7 +74,8 @@ def _replaced(dictionary: Dictionary, made: Extension) -> Dictionary:
     return dictionary if is_same else dictionary.changed(extensions=dictionary.extensions.set(made.name, made))
 
 
-def _alter(dictionary: Dictionary, statement: ddl.AlterExtension) -> Dictionary:
+def alter(dictionary: Dictionary, statement: ddl.AlterExtension) -> Dictionary:
+    """The dictionary after ALTER EXTENSION."""
     old, schema = _owned(dictionary, statement.name, statement.role), statement.schema
     if schema is None:
         return _replaced(dictionary, old._replace(version=_version(old.manifest, statement.version)))
@@ -85,19 +84,13 @@ def _alter(dictionary: Dictionary, statement: ddl.AlterExtension) -> Dictionary:
     return _replaced(dictionary, old._replace(schema=schema))
 
 
-def _comment(dictionary: Dictionary, statement: ddl.CommentOnExtension) -> Dictionary:
+def comment(dictionary: Dictionary, statement: ddl.CommentOnExtension) -> Dictionary:
+    """The dictionary after COMMENT ON EXTENSION."""
     return _replaced(dictionary, _owned(dictionary, statement.name, statement.role)._replace(comment=statement.text))
 
 
-def _drop(dictionary: Dictionary, statement: ddl.DropExtension) -> Dictionary:
+def drop(dictionary: Dictionary, statement: ddl.DropExtension) -> Dictionary:
+    """The dictionary after DROP EXTENSION."""
     names = [name for name in statement.names if name in dictionary.extensions or not statement.if_exists]
     gone = [Ref("extension", _owned(dictionary, name, statement.role).name) for name in names]
     return without_objects(dictionary, gone, cascade=statement.cascade)
-
-
-EXTENSION_CHANGES: Final[dict[type[ddl.DdlStatement], Callable[[Dictionary, Any], Dictionary]]] = {
-    ddl.CreateExtension: _create,
-    ddl.AlterExtension: _alter,
-    ddl.CommentOnExtension: _comment,
-    ddl.DropExtension: _drop,
-}

@@ -1,8 +1,5 @@
 """Applies DDL on materialized views. A materialized view is a table with a query."""
 
-from collections.abc import Callable
-from typing import Any, Final
-
 from exdbsql.schema.changes.alter_changes import alter_table
 from exdbsql.schema.changes.alter_rules import with_table
 from exdbsql.schema.changes.object_changes import create_view
@@ -16,8 +13,6 @@ from exdbsql.schema.model.object_errors import wrong_kind
 from exdbsql.schema.model.table import View
 from exdbsql.schema.structures.copies import replace
 
-_Change = Callable[[Dictionary, Any], Dictionary]
-
 
 def require_materialized_view(dictionary: Dictionary, name: str) -> None:
     """Raise 42809 if the name belongs to another kind of relation."""
@@ -25,29 +20,25 @@ def require_materialized_view(dictionary: Dictionary, name: str) -> None:
         raise wrong_kind(name, "a materialized view")
 
 
-def _create(dictionary: Dictionary, statement: ddl.CreateMaterializedView) -> Dictionary:
+def create(dictionary: Dictionary, statement: ddl.CreateMaterializedView) -> Dictionary:
+    """The dictionary after CREATE MATERIALIZED VIEW."""
     create_view(dictionary, ddl.CreateView(View(statement.table.name, statement.table.query or "")))  # Checks names.
     return create_table(dictionary, statement)
 
 
-def _alter(dictionary: Dictionary, statement: ddl.AlterMaterializedView) -> Dictionary:
+def alter(dictionary: Dictionary, statement: ddl.AlterMaterializedView) -> Dictionary:
+    """The dictionary after ALTER MATERIALIZED VIEW or REFRESH."""
     require_materialized_view(dictionary, statement.name)
     if statement.is_populated is None:
         return alter_table(dictionary, statement)
     return with_table(dictionary, replace(dictionary.table(statement.name), is_populated=statement.is_populated))
 
 
-def _drop(dictionary: Dictionary, statement: ddl.DropMaterializedView) -> Dictionary:
+def drop(dictionary: Dictionary, statement: ddl.DropMaterializedView) -> Dictionary:
+    """The dictionary after DROP MATERIALIZED VIEW."""
     for name in statement.names:
         require_materialized_view(dictionary, name)
     return drop_relations("table", dictionary, statement)
-
-
-MATERIALIZED_VIEW_CHANGES: Final[dict[type[ddl.DdlStatement], _Change]] = {
-    ddl.CreateMaterializedView: _create,
-    ddl.AlterMaterializedView: _alter,
-    ddl.DropMaterializedView: _drop,
-}
 
 
 def require_applicable(dictionary: Dictionary, statement: ddl.DdlStatement) -> None:

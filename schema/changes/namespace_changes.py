@@ -1,7 +1,6 @@
 """Applies the statements on schemas and databases, and SET SCHEMA. Each function checks its own privileges."""
 
-from collections.abc import Callable, Collection, Mapping
-from typing import Any, Final
+from collections.abc import Collection, Mapping
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.dependents import with_changes_followed
@@ -54,7 +53,8 @@ def _require_new_schema(dictionary: Dictionary, name: str, user: str) -> None:
         raise ProgrammingError(f'schema "{name}" already exists', sqlstate=sqlstate.DUPLICATE_SCHEMA)
 
 
-def _create_schema(dictionary: Dictionary, statement: ddl.CreateSchema) -> Dictionary:
+def create_schema(dictionary: Dictionary, statement: ddl.CreateSchema) -> Dictionary:
+    """The dictionary after CREATE SCHEMA."""
     name = statement.name
     if statement.if_not_exists and name in dictionary.schemas:
         return dictionary
@@ -63,7 +63,8 @@ def _create_schema(dictionary: Dictionary, statement: ddl.CreateSchema) -> Dicti
     return dictionary.changed(schemas=dictionary.schemas | {name}, access=access)
 
 
-def _rename_schema(dictionary: Dictionary, statement: ddl.AlterSchema) -> Dictionary:
+def rename_schema(dictionary: Dictionary, statement: ddl.AlterSchema) -> Dictionary:
+    """The dictionary after ALTER SCHEMA."""
     dictionary.access.require_owner(statement.role, require_schema(dictionary, statement.name))
     _require_new_schema(dictionary, statement.new_name, statement.role)
     return _with_schemas_renamed(dictionary, {statement.name: statement.new_name}, {})
@@ -100,7 +101,8 @@ def _with_schemas_renamed(dictionary: Dictionary, schemas: dict[str, str], datab
     return _moved(replace(dictionary, access=explicit), **renames)
 
 
-def _drop_schemas(dictionary: Dictionary, statement: ddl.DropSchema) -> Dictionary:
+def drop_schemas(dictionary: Dictionary, statement: ddl.DropSchema) -> Dictionary:
+    """The dictionary after DROP SCHEMA."""
     gone = [name for name in statement.names if name in dictionary.schemas or not statement.if_exists]
     for name in gone:
         dictionary.access.require_owner(statement.role, require_schema(dictionary, name))
@@ -113,7 +115,8 @@ def _extensions_in(dictionary: Dictionary, schemas: Collection[str]) -> tuple[st
     )
 
 
-def _set_schema(dictionary: Dictionary, statement: ddl.SetSchema) -> Dictionary:
+def set_schema(dictionary: Dictionary, statement: ddl.SetSchema) -> Dictionary:
+    """The dictionary after SET SCHEMA."""
     name, schema, access = statement.name, statement.schema, dictionary.access
     key = _moved_object(dictionary, statement)
     if key is None:
@@ -192,7 +195,8 @@ def _require_new_database(dictionary: Dictionary, name: str, user: str) -> None:
         raise ProgrammingError(f'database "{name}" already exists', sqlstate=sqlstate.DUPLICATE_DATABASE)
 
 
-def _create_database(dictionary: Dictionary, statement: ddl.CreateDatabase) -> Dictionary:
+def create_database(dictionary: Dictionary, statement: ddl.CreateDatabase) -> Dictionary:
+    """The dictionary after CREATE DATABASE."""
     name, public = statement.name, stored_schema(statement.name, PUBLIC_SCHEMA)
     _require_new_database(dictionary, name, statement.role)
     keys = ObjectKey("database", name), ObjectKey("schema", public)
@@ -213,7 +217,8 @@ def _schemas_of(dictionary: Dictionary, database: str, verb: str) -> list[str]:
     ]
 
 
-def _alter_database(dictionary: Dictionary, statement: ddl.AlterDatabase) -> Dictionary:
+def alter_database(dictionary: Dictionary, statement: ddl.AlterDatabase) -> Dictionary:
+    """The dictionary after ALTER DATABASE."""
     name, new_name, setting = statement.name, statement.new_name, statement.setting
     dictionary.access.require_owner(statement.role, _require_database(dictionary, name))
     if new_name is not None:
@@ -226,7 +231,8 @@ def _alter_database(dictionary: Dictionary, statement: ddl.AlterDatabase) -> Dic
     return dictionary.changed(databases=dictionary.databases.set(name, values))
 
 
-def _drop_database(dictionary: Dictionary, statement: ddl.DropDatabase) -> Dictionary:
+def drop_database(dictionary: Dictionary, statement: ddl.DropDatabase) -> Dictionary:
+    """The dictionary after DROP DATABASE."""
     if statement.if_exists and statement.name not in dictionary.databases:
         return dictionary
     gone = _require_database(dictionary, statement.name)
@@ -239,14 +245,3 @@ def _drop_database(dictionary: Dictionary, statement: ddl.DropDatabase) -> Dicti
             made.access, objects=made.access.objects.without(made.structure.keys(("database", gone.name), "objects"))
         ),
     )
-
-
-NAMESPACE_CHANGES: Final[dict[type[ddl.DdlStatement], Callable[[Dictionary, Any], Dictionary]]] = {
-    ddl.CreateSchema: _create_schema,
-    ddl.AlterSchema: _rename_schema,
-    ddl.DropSchema: _drop_schemas,
-    ddl.SetSchema: _set_schema,
-    ddl.CreateDatabase: _create_database,
-    ddl.AlterDatabase: _alter_database,
-    ddl.DropDatabase: _drop_database,
-}

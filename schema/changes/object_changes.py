@@ -16,16 +16,6 @@ from exdbsql.schema.changes.type_rules import (
 from exdbsql.schema.changes.uses import views_reading
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.ddl_statements import (
-    AlterSequence,
-    CommentOn,
-    CreateSequence,
-    CreateType,
-    CreateView,
-    DropDomain,
-    DropType,
-    NoEffect,
-)
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.object_errors import (
     required_by,
@@ -43,7 +33,7 @@ from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.range_types import RangeType
 
 
-def create_type(dictionary: Dictionary, stmt: CreateType) -> Dictionary:
+def create_type(dictionary: Dictionary, stmt: ddl.CreateType) -> Dictionary:
     """The dictionary with the enum type."""
     made = stmt.type
     require_new_type(made.name, type_names(dictionary))
@@ -54,7 +44,7 @@ def create_type(dictionary: Dictionary, stmt: CreateType) -> Dictionary:
     return with_range_members(dictionary, made, stmt.role) if isinstance(made, RangeType) else dictionary
 
 
-def drop_types(dictionary: Dictionary, stmt: DropType) -> Dictionary:
+def drop_types(dictionary: Dictionary, stmt: ddl.DropType) -> Dictionary:
     """The dictionary without the types."""
     gone = [name for name in stmt.names if name in dictionary.types]
     for name in stmt.names:
@@ -63,12 +53,12 @@ def drop_types(dictionary: Dictionary, stmt: DropType) -> Dictionary:
             raise required_by(f"type {name}", f"{kind} {name}")
         if name not in gone and not stmt.if_exists:
             raise undefined_type(name, dictionary.types)
-    for name in gone if isinstance(stmt, DropDomain) else ():
+    for name in gone if isinstance(stmt, ddl.DropDomain) else ():
         require_domain(name, dictionary.types)
     return without_objects(dictionary, (Ref("type", name) for name in gone), cascade=stmt.cascade)
 
 
-def create_sequence(dictionary: Dictionary, stmt: CreateSequence) -> Dictionary:
+def create_sequence(dictionary: Dictionary, stmt: ddl.CreateSequence) -> Dictionary:
     """The dictionary with the sequence."""
     taken = dictionary.relation_names()
     if stmt.if_not_exists and stmt.name in taken:
@@ -79,7 +69,7 @@ def create_sequence(dictionary: Dictionary, stmt: CreateSequence) -> Dictionary:
     return dictionary.changed(sequences=dictionary.sequences.set(made.name, made), next_table_id=made.id + 1)
 
 
-def alter_sequence(dictionary: Dictionary, stmt: AlterSequence) -> Dictionary:
+def alter_sequence(dictionary: Dictionary, stmt: ddl.AlterSequence) -> Dictionary:
     """The dictionary with the sequence changed; a new version even where only RESTART was said."""
     if not has_relation(dictionary, stmt.name, "sequence", if_exists=stmt.if_exists, noun="sequence"):
         return dictionary
@@ -111,7 +101,7 @@ def _is_identity(dictionary: Dictionary, sequence: Sequence) -> bool:
     return dictionary.tables[table].column(column).identity is not None
 
 
-def create_view(dictionary: Dictionary, stmt: CreateView) -> Dictionary:
+def create_view(dictionary: Dictionary, stmt: ddl.CreateView) -> Dictionary:
     """The dictionary with the view; whether its query makes sense is for the layer above to say."""
     name = stmt.view.name
     if not (stmt.or_replace and has_relation(dictionary, name, "view", if_exists=True)):
@@ -146,14 +136,14 @@ def set_view_options(dictionary: Dictionary, statement: ddl.SetViewOptions) -> D
     return dictionary.changed(views=views, access=replace(access, view_options=options))
 
 
-def no_effect(dictionary: Dictionary, stmt: NoEffect) -> Dictionary:
+def no_effect(dictionary: Dictionary, stmt: ddl.NoEffect) -> Dictionary:
     """The same dictionary, if the relation that the statement names exists."""
     if stmt.relation is not None and stmt.relation not in dictionary.relation_names():
         raise undefined_relation(stmt.relation, dictionary.relation_names())
     return dictionary
 
 
-def comment_on(dictionary: Dictionary, stmt: CommentOn) -> Dictionary:
+def comment_on(dictionary: Dictionary, stmt: ddl.CommentOn) -> Dictionary:
     """The dictionary with the comment set, or taken away."""
     if not dictionary.has_object(stmt.key):
         refuse_system_relation(stmt.key.name, "a comment on")

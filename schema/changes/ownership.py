@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.lexer.stored_names import SYSTEM_SCHEMAS, bare_name, schema_of, split_name, stored_schema
+from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import (
     DATABASE,
@@ -22,16 +23,6 @@ from exdbsql.schema.model.access import (
     schema_key,
 )
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
-from exdbsql.schema.model.ddl_actions import (
-    AddColumn,
-    AddConstraint,
-    AddIdentity,
-    AlterAction,
-    AttachPartition,
-    DropColumn,
-    RenameTable,
-    SetFiring,
-)
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.search_path import missing_schema
@@ -107,21 +98,23 @@ def adds_relation(dictionary: Dictionary, statement: ddl.AlterTable) -> bool:
     table = dictionary.tables.get(statement.name)
     if table is None or table.is_temporary:
         return False
-    kept = set(table.column_names) - {action.name for action in statement.actions if isinstance(action, DropColumn)}
+    kept = set(table.column_names) - {
+        action.name for action in statement.actions if isinstance(action, actions.DropColumn)
+    }
 
-    def adds(action: AlterAction) -> bool:
-        if isinstance(action, AddColumn) and action.column.name not in kept:
+    def adds(action: actions.AlterAction) -> bool:
+        if isinstance(action, actions.AddColumn) and action.column.name not in kept:
             return action.sequence is not None or any(map(adds, action.constraints))
-        if isinstance(action, AddConstraint):
+        if isinstance(action, actions.AddConstraint):
             return isinstance(action.constraint, UniqueKey | IndexDef)
-        return isinstance(action, AddIdentity)
+        return isinstance(action, actions.AddIdentity)
 
     return any(map(adds, statement.actions))
 
 
 def _switches_keys(dictionary: Dictionary, statement: ddl.AlterTable) -> bool:
     table = dictionary.tables.get(statement.name)
-    names_all = any(isinstance(action, SetFiring) and action.includes_keys for action in statement.actions)
+    names_all = any(isinstance(action, actions.SetFiring) and action.includes_keys for action in statement.actions)
     return names_all and table is not None and bool(table.foreign_keys or dictionary.referencing(table.name))
 
 
@@ -153,7 +146,7 @@ def _altered(dictionary: Dictionary, statement: ddl.DdlStatement) -> list[Object
     match statement:
         case ddl.CreatePartition():
             names = (statement.parent,)
-        case ddl.AttachIndex(name, partition) | ddl.AlterTable(name, (AttachPartition(partition),)):
+        case ddl.AttachIndex(name, partition) | ddl.AlterTable(name, (actions.AttachPartition(partition),)):
             names = name, partition
         case ddl.CreateTable() | ddl.CreateSequence() | ddl.CreateType() | ddl.NoEffect():
             names = ()
@@ -186,7 +179,7 @@ def renames_relation(statement: ddl.DdlStatement) -> bool:
     """Whether a statement is RENAME TO for a table, a view, an index or a sequence."""
     match statement:
         case ddl.AlterTable():
-            return any(isinstance(action, RenameTable) for action in statement.actions)
+            return any(isinstance(action, actions.RenameTable) for action in statement.actions)
         case ddl.AlterView() | ddl.AlterIndex() | ddl.AlterSequence():
             return statement.new_name not in (None, statement.name)
     return False

@@ -1,8 +1,5 @@
 """Applies the statements of row-level security. Only the owner of the table may run them."""
 
-from collections.abc import Callable
-from typing import Any, Final
-
 from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.binder import checked_definition
 from exdbsql.schema.changes.policy_entries import find_policy, security_of, with_policy, with_security
@@ -49,7 +46,8 @@ def _require_new(dictionary: Dictionary, table: str, name: str) -> None:
         raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_OBJECT)
 
 
-def _create(dictionary: Dictionary, statement: ddl.CreatePolicy) -> Dictionary:
+def create(dictionary: Dictionary, statement: ddl.CreatePolicy) -> Dictionary:
+    """The dictionary after CREATE POLICY."""
     _require_table(dictionary, statement.relation)
     policy = Policy(statement.name, statement.relation, statement.command, statement.is_permissive)
     policy = _with_clauses(dictionary, policy, statement)
@@ -57,7 +55,8 @@ def _create(dictionary: Dictionary, statement: ddl.CreatePolicy) -> Dictionary:
     return with_policy(dictionary, policy, policy)
 
 
-def _alter(dictionary: Dictionary, statement: ddl.AlterPolicy) -> Dictionary:
+def alter(dictionary: Dictionary, statement: ddl.AlterPolicy) -> Dictionary:
+    """The dictionary after ALTER POLICY."""
     old = _existing(dictionary, statement)
     if statement.new_name is None:
         return with_policy(dictionary, old, _with_clauses(dictionary, old, statement))
@@ -97,20 +96,14 @@ def _roles(dictionary: Dictionary, statement: ddl.CreatePolicy | ddl.AlterPolicy
     return tuple(dictionary.access.role(name).name if session_user else name for name in names)
 
 
-def _drop(dictionary: Dictionary, statement: ddl.DropPolicy) -> Dictionary:
+def drop(dictionary: Dictionary, statement: ddl.DropPolicy) -> Dictionary:
+    """The dictionary after DROP POLICY."""
     if statement.if_exists and find_policy(dictionary, statement.relation, statement.name) is None:
         return dictionary
     return with_policy(dictionary, _existing(dictionary, statement), None)
 
 
-def _comment(dictionary: Dictionary, statement: ddl.CommentOnPolicy) -> Dictionary:
+def comment(dictionary: Dictionary, statement: ddl.CommentOnPolicy) -> Dictionary:
+    """The dictionary after COMMENT ON POLICY."""
     old = _existing(dictionary, statement)
     return with_policy(dictionary, old, replace(old, comment=statement.text))
-
-
-POLICY_CHANGES: Final[dict[type[ddl.DdlStatement], Callable[[Dictionary, Any], Dictionary]]] = {
-    ddl.CreatePolicy: _create,
-    ddl.AlterPolicy: _alter,
-    ddl.DropPolicy: _drop,
-    ddl.CommentOnPolicy: _comment,
-}

@@ -1,7 +1,6 @@
 """Applies CREATE PUBLICATION, and ALTER PUBLICATION for members and options. It checks their privileges."""
 
-from collections.abc import Callable, Iterable
-from typing import Any, Final
+from collections.abc import Iterable
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.declarations import stored_system_relation
@@ -19,14 +18,16 @@ from exdbsql.schema.model.table import Table
 from exdbsql.schema.structures.copies import replace
 
 
-def _create(dictionary: Dictionary, statement: ddl.CreatePublication) -> Dictionary:
+def create(dictionary: Dictionary, statement: ddl.CreatePublication) -> Dictionary:
+    """The dictionary after CREATE PUBLICATION."""
     if statement.fields["all_tables"] and not dictionary.access.is_superuser(statement.role):
         raise denied("must be superuser to create FOR ALL TABLES publication")
     made = dictionary.with_ddl(ddl.CreateObject("publication", Publication(statement.name), role=statement.role))
-    return replace(_alter(made, statement), version=made.version)
+    return replace(alter(made, statement), version=made.version)
 
 
-def _alter(dictionary: Dictionary, statement: ddl.AlterPublication) -> Dictionary:
+def alter(dictionary: Dictionary, statement: ddl.AlterPublication) -> Dictionary:
+    """The dictionary after ALTER PUBLICATION."""
     name, verb = statement.name, statement.verb
     publication = find_publication(dictionary, name)._replace(**statement.fields)
     dictionary.access.require_owner(statement.role, ObjectKey("publication", name))
@@ -124,9 +125,3 @@ def _check_clauses(
 
 def _invalid(message: str, detail: str) -> ProgrammingError:
     return ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE, detail=detail)
-
-
-PUBLICATION_CHANGES: Final[dict[type[ddl.DdlStatement], Callable[[Dictionary, Any], Dictionary]]] = {
-    ddl.CreatePublication: _create,
-    ddl.AlterPublication: _alter,
-}

@@ -1,7 +1,6 @@
 """Applies CREATE, ALTER, COMMENT and DROP for collations, statistics objects and publications, and checks privileges."""
 
-from collections.abc import Callable, Mapping
-from typing import Any, Final
+from collections.abc import Mapping
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes import collation_changes
@@ -43,7 +42,8 @@ def _require_new(dictionary: Dictionary, kind: str, name: str, role: str) -> Non
         raise NotSupportedError(f'a collation named like the built-in one "{bare_name(name)}" is not supported')
 
 
-def _create(dictionary: Dictionary, statement: ddl.CreateObject) -> Dictionary:
+def create(dictionary: Dictionary, statement: ddl.CreateObject) -> Dictionary:
+    """The dictionary after CREATE."""
     kind, made, role = statement.kind, statement.definition, statement.role
     if statement.if_not_exists and value_of(dictionary, PARTS[kind], made.name) is not None:
         return dictionary
@@ -57,7 +57,8 @@ def _create(dictionary: Dictionary, statement: ddl.CreateObject) -> Dictionary:
     return dictionary.changed(**with_entries(dictionary, entries))
 
 
-def _alter(dictionary: Dictionary, statement: ddl.AlterObject) -> Dictionary:
+def alter(dictionary: Dictionary, statement: ddl.AlterObject) -> Dictionary:
+    """The dictionary after ALTER or COMMENT."""
     kind, name = statement.kind, statement.name
     if (old := value_of(dictionary, PARTS[kind], name)) is None and statement.if_exists:
         return dictionary
@@ -93,7 +94,8 @@ def with_moved_objects(dictionary: Dictionary, schemas: Mapping[str, str]) -> Di
     return dictionary
 
 
-def _drop(dictionary: Dictionary, statement: ddl.DropObject) -> Dictionary:
+def drop(dictionary: Dictionary, statement: ddl.DropObject) -> Dictionary:
+    """The dictionary after DROP."""
     kind, access, gone = statement.kind, dictionary.access, []
     for name in dict.fromkeys(statement.names):
         if statement.if_exists and value_of(dictionary, PARTS[kind], name) is None:
@@ -103,10 +105,3 @@ def _drop(dictionary: Dictionary, statement: ddl.DropObject) -> Dictionary:
             access.require_owner(statement.role, key)
         gone.append(Ref(kind, name))
     return without_objects(dictionary, gone, cascade=statement.cascade)
-
-
-OBJECT_CHANGES: Final[dict[type[ddl.DdlStatement], Callable[[Dictionary, Any], Dictionary]]] = {
-    ddl.CreateObject: _create,
-    ddl.AlterObject: _alter,
-    ddl.DropObject: _drop,
-}
