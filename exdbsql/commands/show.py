@@ -28,7 +28,7 @@ from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.syntax.control import Show
 from exdbsql.common.result import Answer, ColumnInfo, Row, Shape
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.changes.policy_entries import security_of
+from exdbsql.schema.changes.entries import security_of
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.lexer.stored_names import split_name, without_prefixes
 from exdbsql.schema.model.access import ObjectKey

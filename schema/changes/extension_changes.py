@@ -2,6 +2,7 @@
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.drops import without_objects
+from exdbsql.schema.changes.entries import with_entry
 from exdbsql.schema.changes.extension_uses import duplicate_function
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.changes.type_rules import require_no_such_type
@@ -13,7 +14,6 @@ from exdbsql.schema.model.access import SUPERUSER, ObjectKey, database_key, deni
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.extensions import Extension
 from exdbsql.schema.model.refs import Ref
-from exdbsql.schema.structures.copies import replace
 
 
 def create(dictionary: Dictionary, statement: ddl.CreateExtension) -> Dictionary:
@@ -31,13 +31,9 @@ def create(dictionary: Dictionary, statement: ddl.CreateExtension) -> Dictionary
         error.hint = "Must have CREATE privilege on current database to create this extension."
         raise error
     if role != SUPERUSER:
-        access = replace(access, objects=access.objects.set(_key(name), initial_acl("extension", role)))
+        access = access.with_acl(ObjectKey("extension", name), initial_acl("extension", role))
     made = Extension(name, statement.schema, version, manifest.comment)
     return dictionary.changed(extensions=dictionary.extensions.set(name, made), access=access)
-
-
-def _key(name: str) -> ObjectKey:
-    return ObjectKey("extension", name)
 
 
 def _version(manifest: Manifest, wanted: str | None) -> str:
@@ -65,28 +61,25 @@ def _require_room(dictionary: Dictionary, manifest: Manifest, schema: str) -> No
 def _owned(dictionary: Dictionary, name: str, role: str) -> Extension:
     if name not in dictionary.extensions:
         raise ProgrammingError(f'extension "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT)
-    dictionary.access.require_owner(role, _key(name))
+    dictionary.access.require_owner(role, ObjectKey("extension", name))
     return dictionary.extensions[name]
-
-
-def _replaced(dictionary: Dictionary, made: Extension) -> Dictionary:
-    is_same = dictionary.extensions[made.name] == made
-    return dictionary if is_same else dictionary.changed(extensions=dictionary.extensions.set(made.name, made))
 
 
 def alter(dictionary: Dictionary, statement: ddl.AlterExtension) -> Dictionary:
     """The dictionary after ALTER EXTENSION."""
     old, schema = _owned(dictionary, statement.name, statement.role), statement.schema
     if schema is None:
-        return _replaced(dictionary, old._replace(version=_version(old.manifest, statement.version)))
+        version = _version(old.manifest, statement.version)
+        return with_entry(dictionary, "extensions", old.name, old._replace(version=version))
     _require_room(dictionary, old.manifest, schema)
     dictionary.access.require(statement.role, ObjectKey("schema", schema), "CREATE")
-    return _replaced(dictionary, old._replace(schema=schema))
+    return with_entry(dictionary, "extensions", old.name, old._replace(schema=schema))
 
 
 def comment(dictionary: Dictionary, statement: ddl.CommentOnExtension) -> Dictionary:
     """The dictionary after COMMENT ON EXTENSION."""
-    return _replaced(dictionary, _owned(dictionary, statement.name, statement.role)._replace(comment=statement.text))
+    old = _owned(dictionary, statement.name, statement.role)
+    return with_entry(dictionary, "extensions", old.name, old._replace(comment=statement.text))
 
 
 def drop(dictionary: Dictionary, statement: ddl.DropExtension) -> Dictionary:

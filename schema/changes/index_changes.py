@@ -1,6 +1,7 @@
 """Creates and alters indexes. An EXCLUDE constraint is an entry among them, under the constraint's name."""
 
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
+from exdbsql.schema.changes.entries import with_entry
 from exdbsql.schema.changes.renames import rename_index
 from exdbsql.schema.changes.type_rules import require_no_composite
 from exdbsql.schema.errors import DdlNotSupportedError
@@ -32,7 +33,7 @@ def alter_index(dictionary: Dictionary, stmt: AlterIndex) -> Dictionary:
     kept = (pair for pair in old.options if pair[0] not in dict(stmt.options))
     options = (*kept, *((name, value) for name, value in stmt.options if value is not None))
     index = complete_index(replace(old, options=options), dictionary.table(old.table), ())
-    return dictionary if index == old else dictionary.changed(indexes=dictionary.indexes.set(index.name, index))
+    return with_entry(dictionary, "indexes", index.name, index)
 
 
 def add_exclusion(dictionary: Dictionary, table: Table, index: IndexDef) -> Dictionary:

@@ -5,9 +5,9 @@ from collections.abc import Collection, Mapping
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.dependents import with_changes_followed
 from exdbsql.schema.changes.drops import without_owned
+from exdbsql.schema.changes.entries import routines_in, with_routines
 from exdbsql.schema.changes.moves import with_new_names
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
-from exdbsql.schema.changes.routine_entries import routines_in, with_routines
 from exdbsql.schema.changes.schema_objects import with_moved_objects
 from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError

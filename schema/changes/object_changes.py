@@ -3,6 +3,7 @@
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.drops import without_objects
+from exdbsql.schema.changes.entries import with_entry
 from exdbsql.schema.changes.range_changes import with_range_members
 from exdbsql.schema.changes.relation_changes import has_relation
 from exdbsql.schema.changes.renames import rename_relation
@@ -148,12 +149,7 @@ def comment_on(dictionary: Dictionary, stmt: ddl.CommentOn) -> Dictionary:
     if not dictionary.has_object(stmt.key):
         refuse_system_relation(stmt.key.name, "a comment on")
         raise _nothing_to_comment(dictionary, stmt.key)
-    comments = dictionary.comments
-    if comments.get(stmt.key) == stmt.text:
-        return dictionary
-    return dictionary.changed(
-        comments=comments.without((stmt.key,)) if stmt.text is None else comments.set(stmt.key, stmt.text)
-    )
+    return with_entry(dictionary, "comments", stmt.key, stmt.text)
 
 
 def _nothing_to_comment(dictionary: Dictionary, key: CommentKey) -> ProgrammingError:

@@ -2,7 +2,7 @@
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.binder import checked_definition
-from exdbsql.schema.changes.policy_entries import find_policy, security_of, with_policy, with_security
+from exdbsql.schema.changes.entries import find_policy, security_of, with_policy, with_security
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name
 from exdbsql.schema.model import ddl_statements as ddl

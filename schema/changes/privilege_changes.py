@@ -7,11 +7,10 @@ from typing import Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.drops import without_owned
+from exdbsql.schema.changes.entries import routines_in, with_policy_roles
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
-from exdbsql.schema.changes.policy_entries import with_policy_roles
 from exdbsql.schema.changes.publication_changes import require_fitting_owner
 from exdbsql.schema.changes.role_changes import RoleChanges, with_role_replaced
-from exdbsql.schema.changes.routine_entries import routines_in
 from exdbsql.schema.changes.schema_objects import object_key
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.extensions.manifests import listing

@@ -5,8 +5,8 @@ from collections.abc import Iterable
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.changes.alter_rules import column_of
+from exdbsql.schema.changes.entries import with_member
 from exdbsql.schema.changes.ownership import require_schema
-from exdbsql.schema.changes.publication_entries import with_member
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.stored_names import SYSTEM_SCHEMAS, bare_name, is_temporary_name
 from exdbsql.schema.model import ddl_statements as ddl

@@ -6,9 +6,9 @@ As in PostgreSQL, the constructors are functions of their own. They keep their n
 from collections.abc import Iterator
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.changes.entries import current
 from exdbsql.schema.changes.extension_uses import duplicate_function
 from exdbsql.schema.changes.ownership import require_schema
-from exdbsql.schema.changes.routine_entries import current
 from exdbsql.schema.changes.routine_rules import support_result
 from exdbsql.schema.changes.type_rules import require_new_type, type_names
 from exdbsql.schema.errors import ProgrammingError

@@ -7,13 +7,13 @@ Elsewhere it leaves the table without an identity, as a dropped index does.
 from collections.abc import Iterator
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.changes.entries import with_entry
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.ddl_actions import SetReplicaIdentity, StorageSetting
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.object_errors import wrong_kind
-from exdbsql.schema.model.parts import with_entries
 from exdbsql.schema.model.publications import DEFAULT_IDENTITY, ReplicaIdentity
 from exdbsql.schema.model.published import replica_identity
 from exdbsql.schema.model.table import Table
@@ -25,10 +25,7 @@ def set_replica_identity(dictionary: Dictionary, table: Table, action: SetReplic
     if action.index is not None and (flaw := next(_flaws(dictionary, table, action.index), None)):
         return _without_index(dictionary, table, flaw)
     new = ReplicaIdentity(action.kind, action.index)
-    if new == dictionary.replica_identities.get(table.name, DEFAULT_IDENTITY):
-        return dictionary
-    entries = {("replica_identities", table.name): None if new == DEFAULT_IDENTITY else new}
-    return dictionary.changed(**with_entries(dictionary, entries))
+    return with_entry(dictionary, "replica_identities", table.name, None if new == DEFAULT_IDENTITY else new)
 
 
 def before_dropping_not_null(dictionary: Dictionary, table: Table, column: str) -> Dictionary:

@@ -3,7 +3,7 @@
 from itertools import product
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.changes.policy_entries import policies_naming, with_policy_roles
+from exdbsql.schema.changes.entries import policies_naming, with_policy_roles
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model.access import (
     ATTRIBUTES,

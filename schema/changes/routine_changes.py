@@ -6,9 +6,9 @@ from typing import cast
 from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.refs import database_of
 from exdbsql.schema.changes.drops import without_objects
+from exdbsql.schema.changes.entries import current, with_routines
 from exdbsql.schema.changes.extension_uses import duplicate_function, replaces_member
 from exdbsql.schema.changes.ownership import new_acl, require_schema
-from exdbsql.schema.changes.routine_entries import current, with_routines
 from exdbsql.schema.changes.routine_rules import check_replacement, completed
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, in_schema, schema_of, split_name

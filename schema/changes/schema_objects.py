@@ -5,8 +5,8 @@ from collections.abc import Mapping
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes import collation_changes
 from exdbsql.schema.changes.drops import without_objects
+from exdbsql.schema.changes.entries import with_entry, with_members_moved
 from exdbsql.schema.changes.ownership import require_schema
-from exdbsql.schema.changes.publication_entries import with_members_moved
 from exdbsql.schema.changes.statistics_changes import check_statistics
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, schema_of, split_name, stored_name
@@ -67,7 +67,7 @@ def alter(dictionary: Dictionary, statement: ddl.AlterObject) -> Dictionary:
     if "name" in statement.fields:
         _require_new(dictionary, kind, new.name, statement.role)
         return _renamed(dictionary, kind, name, new.name)
-    return dictionary if new == old else dictionary.changed(**with_entries(dictionary, {(PARTS[kind], name): new}))
+    return with_entry(dictionary, PARTS[kind], name, new)
 
 
 def _renamed(dictionary: Dictionary, kind: str, name: str, new_name: str) -> Dictionary:

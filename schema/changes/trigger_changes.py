@@ -3,7 +3,7 @@
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.changes.routine_entries import with_triggers
+from exdbsql.schema.changes.entries import with_entry, with_triggers
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model import ddl_statements as ddl
@@ -194,6 +194,4 @@ def set_firing(dictionary: Dictionary, table: Table, action: SetFiring) -> Dicti
     made = [replace(one, firing=action.firing) if action.name in (None, one.name) else one for one in triggers]
     dictionary = with_triggers(dictionary, table.name, made)
     enforces = action.firing != "disabled" if action.includes_keys else table.enforces_references
-    if enforces == table.enforces_references:
-        return dictionary
-    return dictionary.changed(tables=dictionary.tables.set(table.name, replace(table, enforces_references=enforces)))
+    return with_entry(dictionary, "tables", table.name, replace(table, enforces_references=enforces))

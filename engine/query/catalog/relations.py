@@ -15,7 +15,7 @@ from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
 from exdbsql.engine.query.catalog.types import type_row
 from exdbsql.engine.query.functions.coordination_functions import frozen_id
 from exdbsql.schema.catalogs.declarations import stored_system_relation
-from exdbsql.schema.changes.policy_entries import security_of
+from exdbsql.schema.changes.entries import security_of
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns

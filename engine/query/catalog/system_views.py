@@ -5,7 +5,7 @@ from typing import Any
 
 from exdbsql.engine.query.catalog.definitions import index_sql
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
-from exdbsql.schema.changes.policy_entries import security_of
+from exdbsql.schema.changes.entries import security_of
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.table import Sequence

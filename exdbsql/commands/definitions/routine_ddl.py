@@ -16,8 +16,7 @@ from exdbsql.engine.query.definitions.code_privileges import expression_requirem
 from exdbsql.engine.query.definitions.expression_checks import check_defaults
 from exdbsql.engine.routines.compiler import validate_routine
 from exdbsql.schema.changes.drops import Cascade
-from exdbsql.schema.changes.policy_entries import find_policy
-from exdbsql.schema.changes.routine_entries import current
+from exdbsql.schema.changes.entries import current, find_policy
 from exdbsql.schema.changes.routine_rules import completed
 from exdbsql.schema.changes.uses import Uses, described
 from exdbsql.schema.errors import Error, NotSupportedError

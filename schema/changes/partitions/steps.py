@@ -1,5 +1,6 @@
 """`Steps`, the record of the single-table statements that make up DDL on a partition tree."""
 
+from exdbsql.schema.changes.entries import with_entry
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_actions import AlterAction
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement, NoEffect
@@ -37,9 +38,7 @@ class Steps:
 
     def place(self, name: str, place: PartitionOf | None) -> None:
         """Set `Table.partition_of`."""
-        if (table := self.table(name)).partition_of != place:
-            tables = self.dictionary.tables.set(name, replace(table, partition_of=place))
-            self.record(self.dictionary.changed(tables=tables))
+        self.record(with_entry(self.dictionary, "tables", name, replace(self.table(name), partition_of=place)))
 
     def record(self, made: Dictionary, step: DdlStatement | None = None) -> None:
         """Continue with `made`. A change that converts no rows needs no statement."""
