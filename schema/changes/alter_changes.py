@@ -12,14 +12,14 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes import alter_constraints, alter_identity, renames
 from exdbsql.schema.changes.action_order import in_steps, in_valid_order
-from exdbsql.schema.changes.alter_rules import column_of, require_missing_column, with_table
+from exdbsql.schema.changes.alter_rules import column_error, column_of, require_missing_column, with_column, with_table
 from exdbsql.schema.changes.drops import without_member
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
 from exdbsql.schema.changes.index_changes import add_exclusion
 from exdbsql.schema.changes.policy_changes import set_row_security
 from exdbsql.schema.changes.relation_changes import has_relation
 from exdbsql.schema.changes.replica_identity import before_dropping_not_null, set_replica_identity
-from exdbsql.schema.changes.table_changes import with_own_sequence
+from exdbsql.schema.changes.table_changes import added_sequence, with_own_sequence
 from exdbsql.schema.changes.trigger_changes import require_no_constraint_trigger, set_firing
 from exdbsql.schema.changes.type_rules import require_types
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
@@ -39,7 +39,7 @@ from exdbsql.schema.model.object_errors import in_use
 from exdbsql.schema.model.parts import value_of, with_entries
 from exdbsql.schema.model.refs import Ref
 from exdbsql.schema.model.stored_texts import StoredText, with_texts
-from exdbsql.schema.model.table import Check, Column, IndexDef, Table, UniqueKey
+from exdbsql.schema.model.table import Check, IndexDef, Table, UniqueKey
 from exdbsql.schema.model.table_rules import (
     require_new_constraint,
     require_single_primary_key,
@@ -84,11 +84,7 @@ def _add_column(dictionary: Dictionary, table: Table, action: actions.AddColumn)
     parts: dict[str, Any] = {}
     if action.sequence is not None:
         made, sequence = with_own_sequence(made, column.name, action.sequence, dictionary.relation_names())
-        numbered = replace(sequence, id=dictionary.next_table_id)
-        parts = {
-            "sequences": dictionary.sequences.set(sequence.name, numbered),
-            "next_table_id": dictionary.next_table_id + 1,
-        }
+        parts = added_sequence(dictionary, sequence)
     changed = with_table(dictionary, made, **parts)
     for constraint in action.constraints:
         changed = _add_constraint(changed, changed.table(table.name), constraint)
@@ -186,14 +182,14 @@ def _drop_constraint(dictionary: Dictionary, table: Table, action: actions.DropC
     return without_member(dictionary, Ref("constraint", table.name, action.name), cascade=action.cascade)
 
 
-def _with_column(table: Table, column: Column) -> Table:
-    return replace(table, columns=tuple(column if c.name == column.name else c for c in table.columns))
-
-
 def _set_types(dictionary: Dictionary, table: Table, *changes: actions.SetType) -> Dictionary:
     made = table
     for action in changes:
-        made = _with_column(made, _retyped_column(dictionary, table, action))
+        column_of(table, action.name)
+        made = with_column(made, action.name, type=action.type)
+        if not action.only_trims:
+            _check_retyping(table, action)
+            made = with_column(made, action.name, domain=action.domain, collation=action.collation)
     require_types(made, dictionary)
     changed = with_typed_constants(with_table(dictionary, made), dictionary, table.name)
     for action in changes:
@@ -205,10 +201,8 @@ def _set_types(dictionary: Dictionary, table: Table, *changes: actions.SetType) 
     return changed
 
 
-def _retyped_column(dictionary: Dictionary, table: Table, action: actions.SetType) -> Column:
-    column = column_of(table, action.name)
-    if action.only_trims:
-        return replace(column, type=action.type)
+def _check_retyping(table: Table, action: actions.SetType) -> None:
+    column = table.column(action.name)
     for other in table.columns:
         if other.generated is not None and action.name in referenced_columns(other.generated):
             raise NotSupportedError(
@@ -222,7 +216,6 @@ def _retyped_column(dictionary: Dictionary, table: Table, action: actions.SetTyp
         check_new_type(column, action)
     if action.using is not None:
         check_expression(action.using, table.name, table.column_names, "transform expressions")
-    return replace(column, type=action.type, domain=action.domain, collation=action.collation)
 
 
 @overridable
@@ -241,22 +234,20 @@ def _set_default(dictionary: Dictionary, table: Table, action: actions.SetDefaul
     column = column_of(table, action.name)
     for refused, what in ((column.generated, "a generated column"), (column.identity, "an identity column")):
         if refused is not None:
-            message = f'column "{action.name}" of relation "{table.name}" is {what}'
-            raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR)
+            raise column_error(table, action.name, f"is {what}", sqlstate.SYNTAX_ERROR)
     default = None if action.default is None else default_expression(action.default, column.type)
     if default == column.default:
         return dictionary
-    return with_table(dictionary, _with_column(table, replace(column, default=default)))
+    return with_table(dictionary, with_column(table, action.name, default=default))
 
 
 def _set_expression(dictionary: Dictionary, table: Table, action: actions.SetExpression) -> Dictionary:
     column = column_of(table, action.name)
     if column.generated is None:
-        message = f'column "{action.name}" of relation "{table.name}" is not a generated column'
-        raise ProgrammingError(message, sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE)
+        raise column_error(table, action.name, "is not a generated column")
     generated = [one.name for one in table.columns if one.generated is not None]
     generated_expression(action.expression, table.name, table.column_names, generated)
-    return with_table(dictionary, _with_column(table, replace(column, generated=action.expression)))
+    return with_table(dictionary, with_column(table, action.name, generated=action.expression))
 
 
 def _drop_expression(dictionary: Dictionary, table: Table, action: actions.DropExpression) -> Dictionary:
@@ -264,11 +255,10 @@ def _drop_expression(dictionary: Dictionary, table: Table, action: actions.DropE
     if column.is_virtual:
         raise NotSupportedError("ALTER TABLE / DROP EXPRESSION is not supported for virtual generated columns")
     if column.generated is not None:
-        return with_table(dictionary, _with_column(table, replace(column, generated=None)))
+        return with_table(dictionary, with_column(table, action.name, generated=None))
     if action.if_exists:
         return dictionary
-    message = f'column "{action.name}" of relation "{table.name}" is not a stored generated column'
-    raise ProgrammingError(message, sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE)
+    raise column_error(table, action.name, "is not a stored generated column")
 
 
 def _set_not_null(dictionary: Dictionary, table: Table, action: actions.SetNotNull) -> Dictionary:
@@ -278,13 +268,12 @@ def _set_not_null(dictionary: Dictionary, table: Table, action: actions.SetNotNu
         message = f'column "{action.name}" is in a primary key'
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION)
     if not action.not_null and column.identity is not None:
-        message = f'column "{action.name}" of relation "{table.name}" is an identity column'
-        raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR)
+        raise column_error(table, action.name, "is an identity column", sqlstate.SYNTAX_ERROR)
     if not action.not_null:
         dictionary = before_dropping_not_null(dictionary, table, action.name)
     if column.not_null is action.not_null:
         return dictionary
-    return with_table(dictionary, _with_column(table, replace(column, not_null=action.not_null)))
+    return with_table(dictionary, with_column(table, action.name, not_null=action.not_null))
 
 
 _ACTIONS: dict[type[actions.AlterAction], Callable[..., Dictionary]] = {

@@ -1,15 +1,14 @@
 """Applies ADD, SET and DROP IDENTITY to a dictionary."""
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.changes.alter_rules import column_of
-from exdbsql.schema.changes.table_changes import with_own_sequence
+from exdbsql.schema.changes.alter_rules import column_error, column_of, with_column
+from exdbsql.schema.changes.table_changes import added_sequence, with_own_sequence
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_actions import AddIdentity, DropIdentity, SetIdentity
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.sequences import SequenceOptions, altered_sequence
-from exdbsql.schema.model.table import Identity, Sequence, Table
+from exdbsql.schema.model.table import Sequence, Table
 from exdbsql.schema.structures.copies import replace
-from exdbsql.schema.structures.persistent_map import PersistentMap
 from exdbsql.schema.versioning.overrides import overridable
 
 
@@ -20,11 +19,11 @@ def add_identity(dictionary: Dictionary, table: Table, action: AddIdentity) -> D
         message = "identity column type must be smallint, integer, or bigint"
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
     if not column.not_null:
-        raise _wrong_state(table, column.name, "must be declared NOT NULL before identity can be added")
+        raise column_error(table, column.name, "must be declared NOT NULL before identity can be added")
     if column.identity is not None:
-        raise _wrong_state(table, column.name, "is already an identity column")
+        raise column_error(table, column.name, "is already an identity column")
     if column.default is not None or column.generated is not None:
-        raise _wrong_state(table, column.name, "already has a default value")
+        raise column_error(table, column.name, "already has a default value")
     options = replace(action.options, type=column.type)
     _, sequence = with_own_sequence(table, column.name, options, dictionary.relation_names())
     # An identity column finds its sequence by ownership, so the sequence of a former serial column loses its owner.
@@ -33,20 +32,17 @@ def add_identity(dictionary: Dictionary, table: Table, action: AddIdentity) -> D
         for other in dictionary.sequences_of(table.name)
         if other.owned_by == sequence.owned_by
     }
-    return dictionary.changed(
-        tables=_with_identity(dictionary, table, column.name, action.identity),
-        sequences=dictionary.sequences.updated(
-            {**others, sequence.name: replace(sequence, id=dictionary.next_table_id)}
-        ),
-        next_table_id=dictionary.next_table_id + 1,
-    )
+    made = replace(dictionary, sequences=dictionary.sequences.updated(others))
+    tables = made.tables.set(table.name, with_column(table, column.name, identity=action.identity))
+    return made.changed(tables=tables, **added_sequence(made, sequence))
 
 
 def set_identity(dictionary: Dictionary, table: Table, action: SetIdentity) -> Dictionary:
     """Change the kind of an identity column or the options of its sequence."""
     sequence = altered_sequence(identity_sequence(dictionary, table, action.name), action.options)
+    identity = action.identity or table.column(action.name).identity
     return dictionary.changed(
-        tables=_with_identity(dictionary, table, action.name, action.identity or table.column(action.name).identity),
+        tables=dictionary.tables.set(table.name, with_column(table, action.name, identity=identity)),
         sequences=dictionary.sequences.set(sequence.name, sequence),
     )
 
@@ -70,7 +66,7 @@ def drop_identity(dictionary: Dictionary, table: Table, action: DropIdentity) ->
         return dictionary
     dropped = identity_sequence(dictionary, table, action.name).name
     return dictionary.changed(
-        tables=_with_identity(dictionary, table, action.name, None),
+        tables=dictionary.tables.set(table.name, with_column(table, action.name, identity=None)),
         sequences=dictionary.sequences.without((dropped,)),
     )
 
@@ -78,17 +74,5 @@ def drop_identity(dictionary: Dictionary, table: Table, action: DropIdentity) ->
 def identity_sequence(dictionary: Dictionary, table: Table, column: str) -> Sequence:
     """The sequence of an identity column. Any other column raises ProgrammingError 55000."""
     if column_of(table, column).identity is None:
-        raise _wrong_state(table, column, "is not an identity column")
+        raise column_error(table, column, "is not an identity column")
     return next(one for one in dictionary.sequences_of(table.name) if one.owned_by == (table.name, column))
-
-
-def _with_identity(
-    dictionary: Dictionary, table: Table, name: str, identity: Identity | None
-) -> PersistentMap[str, Table]:
-    columns = tuple(replace(c, identity=identity) if c.name == name else c for c in table.columns)
-    return dictionary.tables.set(table.name, replace(table, columns=columns))
-
-
-def _wrong_state(table: Table, column: str, problem: str) -> ProgrammingError:
-    message = f'column "{column}" of relation "{table.name}" {problem}'
-    return ProgrammingError(message, sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE)

@@ -2,13 +2,16 @@
 
 from typing import Any
 
+from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
+from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.counters import fixed_counters
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.object_errors import duplicate_column, undefined_column
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.model.table_rules import complete_table
+from exdbsql.schema.structures.copies import replace
 
 
 def column_of(table: Table, name: str) -> Column:
@@ -34,3 +37,15 @@ def with_table(dictionary: Dictionary, table: Table, **parts: Any) -> Dictionary
     taken = TakenNames(dictionary.relation_names(), sequences, freed=own)
     table = complete_foreign_keys(complete_table(table, taken), dictionary)
     return dictionary.changed(tables=dictionary.tables.set(table.name, table), **parts)
+
+
+def with_column(table: Table, name: str, **fields: Any) -> Table:
+    """The table with other fields in one column."""
+    return replace(table, columns=tuple(replace(one, **fields) if one.name == name else one for one in table.columns))
+
+
+def column_error(
+    table: Table, name: str, problem: str, code: str = sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE
+) -> ProgrammingError:
+    """The error for a column to which an action does not apply."""
+    return ProgrammingError(f'column "{name}" of relation "{table.name}" {problem}', sqlstate=code)

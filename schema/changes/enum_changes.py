@@ -1,24 +1,24 @@
-"""Applies ALTER TYPE and ALTER DOMAIN to a dictionary."""
+"""Applies ALTER TYPE and ALTER DOMAIN to a dictionary. `with_current_types` then updates the copies of the type."""
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.composite_changes import change_attributes, require_not_stored, with_attributes
+from exdbsql.schema.changes.entries import with_entry
 from exdbsql.schema.changes.moves import with_new_names
-from exdbsql.schema.changes.type_rules import enum_of, require_domain, require_new_type, tables_with_type, type_names
+from exdbsql.schema.changes.type_rules import require_domain, require_new_type, type_names
 from exdbsql.schema.errors import ConflictError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean, quote_text
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.object_errors import undefined_type, wrong_kind
 from exdbsql.schema.model.search_path import find_type
-from exdbsql.schema.model.table import Column
+from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.structures.copies import replace
-from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.enum_types import check_labels
 from exdbsql.schema.types.sql_types import SqlType, array_of, enum_type
 
 
 def alter_type(dictionary: Dictionary, stmt: ddl.AlterType) -> Dictionary:
-    """The dictionary with the type changed, in the tables that use it too.
+    """The dictionary with the type changed.
 
     Raises ProgrammingError: 42704, 42710, 22023, 42602.
     """
@@ -37,17 +37,20 @@ def alter_type(dictionary: Dictionary, stmt: ddl.AlterType) -> Dictionary:
     if isinstance(action, ddl.RenameType):
         require_new_type(action.name, type_names(dictionary))
         return with_new_names(dictionary, type={old.name: action.name})
+    changed = dictionary.changed(types=dictionary.types.set(made.name, made))
     if not isinstance(action, ddl.RenameLabel):
-        return _with_type(dictionary, old, made, None)
+        return changed
     require_not_stored(dictionary, old.name, nested=True)
-    return _with_type(dictionary, old, made, action)
+    tables = (dictionary.tables[name] for name in sorted(dictionary.structure.keys(("type", old.name), "tables")))
+    relabelled = {one.name: _with_renamed_label(one, old, made, action) for one in tables}
+    return replace(changed, tables=changed.tables.updated(relabelled))
 
 
 def alter_domain(dictionary: Dictionary, stmt: ddl.AlterDomain) -> Dictionary:
-    """The dictionary with the domain changed, in the tables that use it too."""
+    """The dictionary with the domain changed."""
     if require_domain(stmt.old.name, dictionary.types) != stmt.old:
         raise ConflictError(f"another transaction changed domain {stmt.old}", hint="Run the transaction again.")
-    return dictionary if stmt.new == stmt.old else _with_type(dictionary, stmt.old, stmt.new, None)
+    return with_entry(dictionary, "types", stmt.new.name, stmt.new)
 
 
 def altered_type(
@@ -62,32 +65,22 @@ def altered_type(
     if not old.is_enum:
         raise wrong_kind(old.name, "an enum")
     if isinstance(action, ddl.RenameLabel):
-        return enum_type(old.name, _with_renamed(labels, action))
-    if action.label in labels and action.if_not_exists:
+        place = _place(labels, action.label)
+        _require_new_label(labels, action.new_label)
+        labels[place] = action.new_label
+    elif action.label in labels and action.if_not_exists:
         return old
-    return enum_type(old.name, _with_label(labels, action))
+    else:
+        _require_new_label(labels, action.label)
+        place = len(labels) if action.neighbour is None else _place(labels, action.neighbour) + (not action.before)
+        labels.insert(place, action.label)
+    check_labels(labels)
+    return enum_type(old.name, labels)
 
 
-def _with_label(labels: list[str], action: ddl.AddLabel) -> list[str]:
-    if action.label in labels:
-        message = f'enum label "{action.label}" already exists'
-        raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_OBJECT)
-    place = len(labels)
-    if action.neighbour is not None:
-        place = _place(labels, action.neighbour) + (not action.before)
-    made = [*labels[:place], action.label, *labels[place:]]
-    check_labels(made)
-    return made
-
-
-def _with_renamed(labels: list[str], action: ddl.RenameLabel) -> list[str]:
-    place = _place(labels, action.label)
-    if action.new_label in labels:
-        message = f'enum label "{action.new_label}" already exists'
-        raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_OBJECT)
-    made = [*labels[:place], action.new_label, *labels[place + 1 :]]
-    check_labels(made)
-    return made
+def _require_new_label(labels: list[str], label: str) -> None:
+    if label in labels:
+        raise ProgrammingError(f'enum label "{label}" already exists', sqlstate=sqlstate.DUPLICATE_OBJECT)
 
 
 def _place(labels: list[str], label: str) -> int:
@@ -97,22 +90,13 @@ def _place(labels: list[str], label: str) -> int:
     return labels.index(label)
 
 
-def _with_type(dictionary: Dictionary, old: SqlType, made: SqlType, renamed: ddl.RenameLabel | None) -> Dictionary:
-    """The dictionary with the type replaced, also in its columns. A default that is a renamed label follows."""
+def _with_renamed_label(table: Table, old: SqlType, made: SqlType, action: ddl.RenameLabel) -> Table:
+    """`with_current_types` refuses a type that has lost a label. A default that is the label follows at every level."""
 
     def column(one: Column) -> Column:
-        if isinstance(made, Domain) and one.domain == old:
-            one = replace(one, domain=made)
-        if enum_of(one.type) != old:
+        if (one.type.element or one.type) != old:
             return one
-        default = one.default
-        if renamed is not None and default == quote_text(renamed.label):
-            default = quote_text(renamed.new_label)
+        default = quote_text(action.new_label) if one.default == quote_text(action.label) else one.default
         return replace(one, type=made if one.type.element is None else array_of(made), default=default)
 
-    tables = [dictionary.tables[name] for name in tables_with_type(dictionary, old.name)]
-    changed = [replace(one, columns=tuple(map(column, one.columns))) for one in tables]
-    return dictionary.changed(
-        types=dictionary.types.set(made.name, made),
-        tables=dictionary.tables.updated((new.name, new) for new in changed if new != dictionary.tables[new.name]),
-    )
+    return replace(table, columns=tuple(map(column, table.columns)))

@@ -7,6 +7,7 @@ from exdbsql.schema.changes.entries import with_entry
 from exdbsql.schema.changes.range_changes import with_range_members
 from exdbsql.schema.changes.relation_changes import has_relation
 from exdbsql.schema.changes.renames import rename_relation
+from exdbsql.schema.changes.table_changes import added_sequence
 from exdbsql.schema.changes.type_rules import (
     check_composite,
     require_domain,
@@ -65,9 +66,8 @@ def create_sequence(dictionary: Dictionary, stmt: ddl.CreateSequence) -> Diction
     if stmt.if_not_exists and stmt.name in taken:
         return dictionary
     require_new_relation(stmt.name, taken)
-    made = replace(made_sequence(stmt.name, stmt.options), id=dictionary.next_table_id)
-    made = _with_owner(dictionary, made, stmt.options.owned_by)
-    return dictionary.changed(sequences=dictionary.sequences.set(made.name, made), next_table_id=made.id + 1)
+    made = _with_owner(dictionary, made_sequence(stmt.name, stmt.options), stmt.options.owned_by)
+    return dictionary.changed(**added_sequence(dictionary, made))
 
 
 def alter_sequence(dictionary: Dictionary, stmt: ddl.AlterSequence) -> Dictionary:

@@ -1,7 +1,9 @@
 """Applies CREATE TABLE to a dictionary."""
 
 from collections.abc import Container
+from typing import Any
 
+from exdbsql.schema.changes.alter_rules import with_column
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
 from exdbsql.schema.changes.index_changes import add_exclusion
 from exdbsql.schema.changes.type_rules import require_no_such_type, require_types
@@ -52,6 +54,11 @@ def with_own_sequence(
     sequence = replace(made_sequence(name, options), owned_by=(table.name, column))
     if options.serial:
         default = f"nextval({quote_text(quote_name(name))})"
-        columns = tuple(replace(c, default=default, not_null=True) if c.name == column else c for c in table.columns)
-        table = replace(table, columns=columns)
+        table = with_column(table, column, default=default, not_null=True)
     return table, sequence
+
+
+def added_sequence(dictionary: Dictionary, sequence: Sequence) -> dict[str, Any]:
+    """The fields of a dictionary that has a new sequence with the next ID."""
+    made = replace(sequence, id=dictionary.next_table_id)
+    return {"sequences": dictionary.sequences.set(made.name, made), "next_table_id": made.id + 1}

@@ -102,17 +102,6 @@ def require_domain(name: str, types: Mapping[str, SqlType]) -> Domain:
     return found
 
 
-def enum_of(sql_type: SqlType) -> SqlType | None:
-    """The enum type that values of `sql_type` are made of: itself, or that of an array's elements."""
-    innermost = sql_type.element or sql_type
-    return innermost if innermost.is_enum else None
-
-
-def tables_with_type(dictionary: Dictionary, name: str) -> list[str]:
-    """The tables whose columns or expressions may use the type, by name."""
-    return sorted(key for part, key in dictionary.dependents(("type", name)) if part == "tables")
-
-
 def other_types(dictionary: Dictionary, domain: SqlType) -> list[SqlType]:
     """The types that the constraints and the default of a domain name, apart from those in its base."""
     own = {one.name for one in user_types(domain)} - {domain.name}

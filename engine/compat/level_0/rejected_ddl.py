@@ -7,7 +7,6 @@ from typing import Final
 
 from exdbsql.engine.compat.level_1.renames import type_references
 from exdbsql.schema.changes.alter_changes import alter_table
-from exdbsql.schema.changes.type_rules import enum_of
 from exdbsql.schema.errors import Error
 from exdbsql.schema.lexer.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.model.ddl_actions import DropColumn, SetType
@@ -90,7 +89,7 @@ def _rename_fails_at_level_0(name: str, before: Dictionary) -> bool:
     """Level 0 does not rename ``public.name``. It notices that in views and in the tables that the rename changes."""
     texts = [view.query for view in before.views.values()]
     for table in before.tables.values():
-        has_column = any(enum_of(column.type) == before.types[name] for column in table.columns)
+        has_column = any((column.type.element or column.type) == before.types[name] for column in table.columns)
         if has_column or not all(_qualifications(_expressions_of(table), name)):
             texts += _with_index_expressions(table, before)
     return any(_qualifications(texts, name))

@@ -13,7 +13,6 @@ from exdbsql.schema.changes.apply import direct_effect
 from exdbsql.schema.changes.dependents import without_lost
 from exdbsql.schema.changes.drops import Cascade, removed, without_owned
 from exdbsql.schema.changes.ownership import members_of
-from exdbsql.schema.changes.type_rules import tables_with_type
 from exdbsql.schema.changes.uses import Uses
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import ObjectKey
@@ -87,8 +86,8 @@ def _drop_column(dictionary: Dictionary, table: str, name: str) -> Dictionary:
 
 
 def _without_uses_of_type(dictionary: Dictionary, name: str) -> Dictionary:
-    dictionary = dictionary.changed()
-    for table in map(dictionary.table, tables_with_type(dictionary, name)):
+    dictionary, users = dictionary.changed(), dictionary.dependents(("type", name))
+    for table in [dictionary.tables[key] for part, key in sorted(users) if part == "tables"]:
         if table.is_in_partition_tree:  # Only a start-up schema has one.
             continue
         for column in table.columns:
