@@ -10,7 +10,7 @@ from exdbsql.schema.changes.drops import without_owned
 from exdbsql.schema.changes.entries import routines_in, with_policy_roles
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
 from exdbsql.schema.changes.publication_changes import require_fitting_owner
-from exdbsql.schema.changes.role_changes import RoleChanges, with_role_replaced
+from exdbsql.schema.changes.role_changes import RoleChanges, with_roles_renamed
 from exdbsql.schema.changes.schema_objects import object_key
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.extensions.manifests import listing
@@ -46,7 +46,7 @@ from exdbsql.schema.model.ddl_statements import (
 )
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.large_objects import missing_object
-from exdbsql.schema.model.object_errors import undefined_relation, undefined_type
+from exdbsql.schema.model.object_errors import undefined_column, undefined_relation, undefined_type
 from exdbsql.schema.model.routine_lookup import find_routine, matching
 from exdbsql.schema.model.schema_objects import PARTS
 from exdbsql.schema.notices import Notice
@@ -209,8 +209,7 @@ class _Changes(RoleChanges):
             if column not in known:
                 if key.kind == "table" and column in SYSTEM_COLUMNS:
                     raise NotSupportedError("privileges on system columns are not supported")
-                message = f'column "{column}" of relation "{key.name}" does not exist'
-                raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN)
+                raise undefined_column(column, key.name)
             wanted.setdefault(column, set()).update(ON_COLUMNS if privilege == "ALL" else (privilege,))
         return {column: sorted(wanted[column]) for column in sorted(wanted)}
 
@@ -351,7 +350,7 @@ class _Changes(RoleChanges):
 
 def with_owner(acl: Acl, owner: str) -> Acl:
     """A list in which a new owner has taken the place of the old one."""
-    return Acl(owner, _merged(with_role_replaced(acl.grants, acl.owner, owner)))
+    return Acl(owner, _merged(with_roles_renamed(acl, {acl.owner: owner}).grants))
 
 
 def without_grantees(acl: Acl, roles: Sequence[str]) -> Acl:

@@ -1,5 +1,6 @@
 """Applies statements on roles and membership, with the rules of PostgreSQL 15."""
 
+from collections.abc import Mapping
 from itertools import product
 
 from exdbsql.schema import sqlstate
@@ -12,7 +13,6 @@ from exdbsql.schema.model.access import (
     PUBLIC,
     SUPERUSER,
     Acl,
-    Grant,
     ObjectKey,
     Role,
     denied,
@@ -24,12 +24,12 @@ from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.persistent_map import PersistentMap
 
 
-def with_role_replaced(grants: frozenset[Grant], old: str, new: str) -> frozenset[Grant]:
-    """The grants with another role as grantee and grantor."""
-    names = {old: new}
-    return frozenset(
-        g._replace(grantee=names.get(g.grantee, g.grantee), grantor=names.get(g.grantor, g.grantor)) for g in grants
+def with_roles_renamed(acl: Acl, names: Mapping[str, str]) -> Acl:
+    """A list with other roles as owner, grantees and grantors."""
+    grants = (
+        g._replace(grantee=names.get(g.grantee, g.grantee), grantor=names.get(g.grantor, g.grantor)) for g in acl.grants
     )
+    return Acl(names.get(acl.owner, acl.owner), frozenset(grants))
 
 
 def role_in_use(name: str, dependents: list[str]) -> ProgrammingError:
@@ -157,14 +157,14 @@ class RoleChanges:
             access,
             roles=access.roles.edited([(role.name, role) for role in roles], (old,)),
             objects=access.objects.updated(
-                (key, Acl(named(a.owner), with_role_replaced(a.grants, old, new))) for key, a in self.lists_naming(old)
+                (key, with_roles_renamed(a, {old: new})) for key, a in self.lists_naming(old)
             ),
             admissions=access.admissions.updated(
                 (one.node_id, one._replace(role=named(one.role), logins=tuple(map(named, one.logins))))
                 for one in self._admissions_naming(old)
             ),
             defaults=PersistentMap(
-                (key._replace(role=named(key.role)), with_role_replaced(g, old, new))
+                (key._replace(role=named(key.role)), with_roles_renamed(Acl(key.role, g), {old: new}).grants)
                 for key, g in access.defaults.items()
             ),
         )

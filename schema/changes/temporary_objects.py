@@ -3,8 +3,9 @@
 from collections.abc import Iterator
 from typing import Any, Final
 
+from exdbsql.schema.changes.role_changes import with_roles_renamed
 from exdbsql.schema.lexer.stored_names import stored_schema
-from exdbsql.schema.model.access import Access, Acl
+from exdbsql.schema.model.access import Access
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dependencies import expression_terms
@@ -37,14 +38,7 @@ def with_current_roles(own: Access, permanent: Access) -> Access:
     changed = list(own.roles.changed_keys(permanent.roles)) if own.objects else []
     by_id = {permanent.roles[name].id: name for name in changed if name in permanent.roles}
     new = {name: by_id.get(own.roles[name].id, _DROPPED_ROLE) for name in changed if name in own.roles}
-
-    def renamed(acl: Acl) -> Acl:
-        grants = (
-            g._replace(grantee=new.get(g.grantee, g.grantee), grantor=new.get(g.grantor, g.grantor)) for g in acl.grants
-        )
-        return Acl(new.get(acl.owner, acl.owner), frozenset(grants))
-
-    lists = [(key, renamed(acl)) for key, acl in own.objects.items()]
+    lists = [(key, with_roles_renamed(acl, new)) for key, acl in own.objects.items()]
     return replace(own, roles=permanent.roles, objects=own.objects.updated(lists))
 
 
