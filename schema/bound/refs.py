@@ -4,6 +4,7 @@ from typing import Final
 
 from exdbsql.schema.lexer.identifiers import split_identifiers
 from exdbsql.schema.lexer.stored_names import is_temporary_name, split_name, stored_schema
+from exdbsql.schema.model.access import ROUTINE_KINDS, SIGNATURE_SEPARATOR, ObjectKey
 from exdbsql.schema.model.collate_clauses import collate_clauses
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.policies import Policy
@@ -37,6 +38,13 @@ def type_ref(dictionary: Dictionary, name: str) -> Ref:
 def whole_of(dictionary: Dictionary, ref: Ref) -> Ref:
     """The relation or type that has a column, a row type or an array type. Any other object is whole."""
     return type_ref(dictionary, ref.name) if ref.kind in ("column", "type") else ref
+
+
+def owned_ref(key: ObjectKey) -> Ref:
+    """The object whose owner and privileges have a key."""
+    if key.kind in ROUTINE_KINDS:
+        return Ref("routine", *key.name.split(SIGNATURE_SEPARATOR, 1))
+    return Ref("relation" if key.kind in ("table", "view", "sequence") else key.kind, key.name)
 
 
 def holder_of(text: StoredText) -> Ref:

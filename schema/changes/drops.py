@@ -8,10 +8,10 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Any
 
 from exdbsql.schema.bound.edges import INTERNAL, KINDS, NORMAL, Edge
-from exdbsql.schema.bound.refs import whole_of
+from exdbsql.schema.bound.refs import owned_ref, whole_of
 from exdbsql.schema.changes.alter_rules import with_table
 from exdbsql.schema.changes.uses import Uses, described, entry_of
-from exdbsql.schema.model.access import ROUTINE_KINDS, ObjectKey
+from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.counters import fixed_counters
 from exdbsql.schema.model.dictionary import Dictionary
@@ -88,12 +88,7 @@ def without_objects(dictionary: Dictionary, targets: Iterable[Ref], *, cascade: 
 @overridable
 def without_owned(dictionary: Dictionary, owned: Sequence[ObjectKey], *, cascade: bool) -> Dictionary:
     """Like `without_objects`, given the keys of their owners and privileges. Databases and languages remain."""
-    gone: list[Ref] = []
-    for key in owned:
-        if key.kind in ROUTINE_KINDS:
-            gone += (routine_ref(one) for one in dictionary.routines[key.stored_name] if one.key == key)
-        elif key.kind not in ("database", "language"):
-            gone.append(Ref("relation" if key.kind in ("table", "view", "sequence") else key.kind, key.name))
+    gone = (owned_ref(key) for key in owned if key.kind not in ("database", "language"))
     return without_objects(dictionary, gone, cascade=cascade)
 
 

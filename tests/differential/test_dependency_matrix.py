@@ -225,11 +225,16 @@ KEYS = {
 }
 
 
-@pytest.mark.parametrize("server", ["exdbsql", "postgresql"])
+@pytest.fixture(params=["exdbsql", "postgresql"])
+def con(request):
+    with closing(exdbsql.connect()) as own:
+        chosen = own if request.param == "exdbsql" else request.getfixturevalue("postgresql")
+        yield chosen
+        chosen.rollback()
+
+
 @pytest.mark.parametrize(("older", "later"), [(a, b) for a in KEYS for b in KEYS if {a, b} != {"primary"}])
-def test_a_foreign_key_outlives_a_later_key(request, server, older, later):
-    con = exdbsql.connect() if server == "exdbsql" else request.getfixturevalue(server)
-    request.addfinalizer(con.close if server == "exdbsql" else con.rollback)
+def test_a_foreign_key_outlives_a_later_key(con, older, later):
     used = "SELECT conindid::regclass::text FROM pg_constraint WHERE contype = 'f'"
     run(con, f"CREATE TABLE p (a int); {KEYS[older][0].format('older')}; CREATE TABLE c (a int REFERENCES p (a))")
     for option in (" CASCADE", ""):
@@ -239,3 +244,11 @@ def test_a_foreign_key_outlives_a_later_key(request, server, older, later):
         assert con.execute(used).fetchall() == [("older",)] == shown
     con.execute(KEYS[older][1].format("older") + " CASCADE")
     assert con.execute(used).fetchall() == []
+
+
+def test_statistics_objects_and_operators_depend_on_their_owner(con):
+    run(con, "CREATE TABLE t (a int, b int); CREATE FUNCTION f(a int) RETURNS int RETURN a")
+    run(con, "CREATE ROLE matrix_owner SUPERUSER; SET ROLE matrix_owner")
+    run(con, "CREATE STATISTICS s ON a, b FROM t; CREATE OPERATOR !# (RIGHTARG = int, FUNCTION = f)")
+    owned = "SELECT pg_describe_object(classid, objid, 0) FROM pg_shdepend WHERE refobjid = 'matrix_owner'::regrole"
+    assert sorted(con.execute(owned)) == [("operator !#(NONE,integer)",), ("statistics object s",)]

@@ -17,31 +17,35 @@ from exdbsql.engine.query.catalog.triggers import all_triggers
 from exdbsql.schema.bound.edges import Edge, edges_of, typed_edges
 from exdbsql.schema.bound.refs import whole_of
 from exdbsql.schema.changes.uses import EDGE_PARTS, entry_of
-from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name
+from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, split_name
 from exdbsql.schema.model.parts import value_of
 from exdbsql.schema.model.publications import PublicationMember
 from exdbsql.schema.model.refs import Ref
 
 _NARROWED: Final = ("tables", "views", "sequences", "indexes", "types", "routines", "triggers", "policies")
-_Address = tuple[int, int, int]
-_Edges = Iterator[tuple[_Address, _Address, str]]
+Address = tuple[int, int, int]
+_Edges = Iterator[tuple[Address, Address, str]]
 """The dependent object, the referenced object, and the ``deptype`` (PostgreSQL's manual, section 53.18)."""
 
 
-def _address(catalog: str, oid: int, column: int = 0) -> _Address:
+def _address(catalog: str, oid: int, column: int = 0) -> Address:
     return oids.CATALOGS[catalog], oid, column
 
 
-def _relation(source: CatalogSource, name: str, column: int = 0) -> _Address:
+def _relation(source: CatalogSource, name: str, column: int = 0) -> Address:
     return _address("pg_class", source.oid_of.relation(name), column)
 
 
-def _address_of(source: CatalogSource, ref: Ref) -> _Address | None:
-    """None stands for an object that is built in or does not exist."""
+def address_of(source: CatalogSource, ref: Ref) -> Address | None:
+    """The catalog, OID and column number of an object in any database. None if it is built in or does not exist."""
     known, oid_of, (kind, name, member) = source.dictionary, source.oid_of, ref
     if kind == "schema":
         exists = name in known.schemas or bare_name(name) == TEMPORARY_SCHEMA
-        return _address("pg_namespace", source.namespace_oid(bare_name(name))) if exists else None
+        return _address("pg_namespace", oid_of.schema(split_name(name)[0], bare_name(name))) if exists else None
+    if kind == "database":
+        return _address("pg_database", oid_of.database(name))
+    if kind == "language":
+        return _address("pg_language", oids.LANGUAGES[bare_name(name)][0])
     if (value := value_of(known, *entry_of(known, whole_of(known, ref)))) is None:
         return None
     match kind:
@@ -83,8 +87,8 @@ def _addressed(source: CatalogSource, edges: Iterable[Edge]) -> _Edges:
     }
     for user, used, kind, text, _ in (one for one in edges if not (one.text and one[:2] in with_columns)):
         table = source.dictionary.table_of_key(used.name) if text and used.kind == "relation" else None
-        referenced = _address_of(source, Ref("constraint", table.name, used.name) if table else used)
-        if referenced and (dependent := _address_of(source, user)):
+        referenced = address_of(source, Ref("constraint", table.name, used.name) if table else used)
+        if referenced and (dependent := address_of(source, user)):
             yield dependent, referenced, kind
 
 
@@ -141,7 +145,7 @@ def _of_code(source: CatalogSource) -> _Edges:
             yield _address("pg_constraint", constraint), _relation(source, trigger.relation), "a"
 
 
-def _of_database(source: CatalogSource) -> list[tuple[_Address, _Address, str]]:
+def _of_database(source: CatalogSource) -> list[tuple[Address, Address, str]]:
     """The objects that no narrower source finds, with the members of extensions."""
     found = list(_of_entries(source, (part for part in EDGE_PARTS if part not in _NARROWED)))
     for extension in source.extensions:

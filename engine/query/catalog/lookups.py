@@ -22,7 +22,7 @@ from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.relations import descriptions, relation_columns
 from exdbsql.engine.query.catalog.row_functions import named_rows
 from exdbsql.engine.query.catalog.schema_objects import ObjectFunctions
-from exdbsql.engine.query.catalog.source import CatalogSource, array
+from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.txn.system.large_objects import LargeObjects
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.declarations import (
@@ -190,13 +190,13 @@ class Lookups(PartitionLookups, ObjectFunctions):
             return None if one is None else one.comment or None
         catalogs = [catalog] if catalog else [one for one in oids.CATALOGS if one != "pg_database"]
         found = self._source.about(oid).once(descriptions)
-        return next(filter(None, (found.get((oid, one, 0)) for one in catalogs)), None)
+        return next(filter(None, (found.get((oids.CATALOGS.get(one, 0), oid, 0)) for one in catalogs)), None)
 
     shobj_description = obj_description
 
     def col_description(self, relation: int, number: int) -> str | None:
         """The comment on a column."""
-        return self._source.about(relation).once(descriptions).get((relation, "pg_class", number))
+        return self._source.about(relation).once(descriptions).get((oids.CATALOGS["pg_class"], relation, number))
 
     def pg_get_serial_sequence(self, table: str, column: str) -> str | None:
         """The sequence that a column owns."""
@@ -339,10 +339,3 @@ def _in_path(source: CatalogSource, catalog: str, column: str) -> dict[int, bool
 
 def _triggers(source: CatalogSource) -> dict[int, triggers.ListedTrigger]:
     return {one.oid: one for one in triggers.all_triggers(source, Procedures(source))}
-
-
-def elementwise(function: Callable[[Any], Any], value: Any) -> Any:
-    """Apply a function to a scalar or to each element of an array. NULL stays NULL."""
-    if isinstance(value, Array):
-        return array(elementwise(function, element) for element in value)
-    return None if value is None else function(value)

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.catalog import oids, partitions, roles, sizes
 from exdbsql.engine.query.catalog.definitions import called_name, column_expression, constraints, domain_constraints
+from exdbsql.engine.query.catalog.dependencies import Address, address_of
 from exdbsql.engine.query.catalog.exclusions import exclusions, operator_oids
 from exdbsql.engine.query.catalog.index_methods import class_of_part
 from exdbsql.engine.query.catalog.policies import policies_in
@@ -21,6 +22,7 @@ from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.partition_tree import default_partition, is_valid_index, key_as_index
 from exdbsql.schema.model.publications import DEFAULT_IDENTITY
+from exdbsql.schema.model.refs import Ref, routine_ref
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.shown_text import shown_text
 from exdbsql.schema.model.table import Check, Column, CommentKey, Identity, IndexDef, Table, UniqueKey
@@ -255,49 +257,36 @@ def _comments(source: CatalogSource) -> Mapping[CommentKey, str]:
     return {key: known.comments[key] for term in terms for key in known.structure.keys(term, "comments")}
 
 
-def descriptions(source: CatalogSource) -> dict[tuple[int, str, int], str]:
-    """All comments, by the object's OID, its catalog and a column number."""
-    found = {(source.namespace_oid("public"), "pg_namespace", 0): "standard public schema"}
-    found |= {(oid, "pg_language", 0): text for oid, text in oids.LANGUAGES.values()}
-    found[oids.PLPGSQL_EXTENSION, "pg_extension", 0] = oids.LANGUAGES["plpgsql"][1]
-    found |= {
-        (oids.extension_oid(e.manifest.name), "pg_extension", 0): e.comment for e in source.extensions if e.comment
-    }
-    found |= {(source.oid_of.routine(one), "pg_proc", 0): one.comment for one in source.routines if one.comment}
-    found |= {(source.oid_of.routine(one), "pg_operator", 0): one.comment for one in source.operators if one.comment}
-    found |= {(oid, catalog, 0): one.comment for catalog, oid, one in listed_objects(source) if one.comment}
-    found |= {
-        (source.oid_of.trigger(t.relation, t.name), "pg_trigger", 0): t.comment for t in source.triggers if t.comment
-    }
-    found |= {(oid, "pg_policy", 0): one.comment for oid, one in policies_in(source).items() if one.comment}
+def _commented(source: CatalogSource) -> Iterator[tuple[Ref, str | None]]:
+    yield from ((Ref("language", name), text) for name, (_, text) in oids.LANGUAGES.items())
+    yield from ((Ref("extension", one.name), one.comment) for one in source.extensions)
+    yield from ((routine_ref(one), one.comment) for one in (*source.routines, *source.operators))
+    yield from ((Ref(kind, one.name), one.comment) for kind, _, one in listed_objects(source))
+    yield from ((Ref("trigger", one.relation, one.name), one.comment) for one in source.triggers)
+    yield from ((Ref("policy", one.relation, one.name), one.comment) for one in policies_in(source).values())
     for key, text in _comments(source).items():
-        if key.kind == "DATABASE":
-            found[source.oid_of.database(key.name), "pg_database", 0] = text
-        elif not source.names.in_database(key.name):
-            continue
-        elif key.kind == "SCHEMA":
-            found[source.namespace_oid(bare_name(key.name)), "pg_namespace", 0] = text
-        elif key.kind == "CONSTRAINT":
-            found[source.oid_of.constraint(key.name, key.part), "pg_constraint", 0] = text
-        elif key.kind in ("TYPE", "DOMAIN"):
-            found[source.oid_of.user_types(key.name)[0], "pg_type", 0] = text
-        elif key.kind != "COLUMN":
-            found[source.oid_of.relation(key.name), "pg_class", 0] = text
-        elif key.part in (names := [column.name for column in source.columns(key.name)]):
-            found[source.oid_of.relation(key.name), "pg_class", names.index(key.part) + 1] = text
-    return found
+        if key.kind == "DATABASE" or source.names.in_database(key.name):
+            kind = "relation" if key.kind in ("TABLE", "VIEW", "SEQUENCE", "INDEX") else key.kind.lower()
+            yield Ref(kind, key.name, key.part), text
+
+
+def descriptions(source: CatalogSource) -> dict[Address, str]:
+    """All comments."""
+    found = {(oids.CATALOGS["pg_namespace"], source.namespace_oid("public"), 0): "standard public schema"}
+    found[oids.CATALOGS["pg_extension"], oids.PLPGSQL_EXTENSION, 0] = oids.LANGUAGES["plpgsql"][1]
+    return found | {at: text for ref, text in _commented(source) if text and (at := address_of(source, ref))}
 
 
 def pg_description(source: CatalogSource) -> Rows:
     """The rows of ``pg_description``."""
     found = descriptions(source).items()
-    return [(oid, oids.CATALOGS[of], number, text) for (oid, of, number), text in found if of != "pg_database"]
+    return [(oid, of, number, text) for (of, oid, number), text in found if of != oids.CATALOGS["pg_database"]]
 
 
 def pg_shdescription(source: CatalogSource) -> Rows:
     """The rows of ``pg_shdescription``."""
     return [
-        (oid, oids.CATALOGS[of], text) for (oid, of, _), text in descriptions(source).items() if of == "pg_database"
+        (oid, of, text) for (of, oid, _), text in descriptions(source).items() if of == oids.CATALOGS["pg_database"]
     ]
 
 

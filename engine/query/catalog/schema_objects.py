@@ -14,15 +14,14 @@ from exdbsql.schema.model.schema_objects import PARTS, STATISTICS_KINDS, Extende
 from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.values.array import Array
 
-_CATALOGS: Final = {"collation": "pg_collation", "statistics": "pg_statistic_ext", "publication": "pg_publication"}
 _UTF8: Final = 6
 
 
 def listed_objects(source: CatalogSource) -> Iterator[tuple[str, int, SchemaObject]]:
-    """The catalog, the OID and the definition of each object of the database."""
+    """The kind, the OID and the definition of each object of the database."""
     for kind, part in PARTS.items():
         for name, one in source.whole.listed(getattr(source.dictionary, part)).items():
-            yield _CATALOGS[kind], source.oid_of.named(kind, name), one
+            yield kind, source.oid_of.named(kind, name), one
 
 
 def collation_oid(source: CatalogSource, name: str) -> int:

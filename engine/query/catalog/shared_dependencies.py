@@ -1,47 +1,26 @@
 """Builds ``pg_shdepend`` and ``pg_init_privs`` from the owners and privileges of objects."""
 
 from collections.abc import Iterable
-from typing import Final
 
 from exdbsql.engine.query.catalog import oids, roles
+from exdbsql.engine.query.catalog.dependencies import Address, address_of
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
-from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, split_name
-from exdbsql.schema.model.access import INITIAL_ACCESS, ROUTINE_KINDS, Acl, ObjectKey
+from exdbsql.schema.bound.refs import owned_ref
+from exdbsql.schema.lexer.stored_names import is_temporary_name, split_name
+from exdbsql.schema.model.access import INITIAL_ACCESS, Acl
 from exdbsql.schema.model.oids import derived_oid
-
-_RELATION_KINDS: Final = ("table", "view", "sequence")
-
-
-def _address(source: CatalogSource, key: ObjectKey) -> tuple[str, int]:
-    """The catalog and the OID of an object in any database."""
-    kind, name, oid_of = *key, source.oid_of
-    if kind in _RELATION_KINDS:
-        return "pg_class", oid_of.relation(name)
-    if kind in ROUTINE_KINDS:
-        return "pg_proc", oid_of.named("routine", name)
-    match kind:
-        case "type":
-            return "pg_type", oid_of.user_types(name)[0]
-        case "schema":
-            return "pg_namespace", oid_of.schema(split_name(name)[0], bare_name(name))
-        case "database":
-            return "pg_database", oid_of.database(name)
-        case "language":
-            return "pg_language", oids.LANGUAGES[bare_name(name)][0]
-        case "extension":
-            return "pg_extension", oids.extension_oid(bare_name(name))
-    return f"pg_{kind}", oid_of.named(kind, name)
+from exdbsql.schema.model.refs import Ref
 
 
-def _on_roles(source: CatalogSource, database: int, address: tuple[str, int], names: Iterable[str], kind: str) -> Rows:
+def _on_roles(source: CatalogSource, database: int, address: Address | None, names: Iterable[str], kind: str) -> Rows:
     """Nothing depends on a built-in role, which cannot be dropped."""
-    known, (catalog, oid) = source.access.roles, address
+    known = source.access.roles
     for name in sorted(names):
-        if name not in INITIAL_ACCESS.roles and name in known:
-            yield database, oids.CATALOGS[catalog], oid, 0, oids.CATALOGS["pg_authid"], known[name].id, kind
+        if address and name not in INITIAL_ACCESS.roles and name in known:
+            yield database, *address, oids.CATALOGS["pg_authid"], known[name].id, kind
 
 
-def _of_list(source: CatalogSource, database: int, address: tuple[str, int], acl: Acl) -> Rows:
+def _of_list(source: CatalogSource, database: int, address: Address | None, acl: Acl) -> Rows:
     mentioned = {name for grant in acl.grants for name in (grant.grantee, grant.grantor)}
     yield from _on_roles(source, database, address, [acl.owner], "o")
     yield from _on_roles(source, database, address, mentioned - {acl.owner}, "a")
@@ -55,13 +34,13 @@ def pg_shdepend(source: CatalogSource) -> Rows:
     """The objects of all databases that a role owns (o), or that name it in privileges (a) or as a policy (r)."""
     for key, acl in sorted(source.access.objects.items()):
         database = 0 if key.kind == "database" else _database_of(source, key.stored_name)
-        yield from _of_list(source, database, _address(source, key), acl)
+        yield from _of_list(source, database, address_of(source, owned_ref(key)), acl)
     for table, security in sorted(source.dictionary.policies.items()):
         for policy in security.policies:
-            address = "pg_policy", source.oid_of.member("policy", table, policy.name)
+            address = address_of(source, Ref("policy", table, policy.name))
             yield from _on_roles(source, _database_of(source, table), address, set(policy.roles), "r")
     for scope, grants in sorted(source.access.defaults.items()):
-        address = "pg_default_acl", derived_oid("default_acl", ".".join(scope))
+        address = oids.CATALOGS["pg_default_acl"], derived_oid("default_acl", ".".join(scope)), 0
         yield from _of_list(source, _database_of(source, scope.schema), address, Acl(scope.role, grants))
 
 
