@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Final
 
 from exdbsql.engine.mvcc.indexing.index_methods import column_classes
 from exdbsql.engine.query.binder.definitions import (
     IMMUTABLE_PLACES,
+    ROW_REL,
     bound_check,
     bound_default,
     bound_generated,
@@ -51,8 +51,6 @@ from exdbsql.schema.types.pseudo_types import POLYMORPHIC
 from exdbsql.schema.values.session_zone import in_utc
 from exdbsql.schema.versioning.overrides import overridable
 
-_ROW: Final = 1
-
 
 def check_definitions(before: Dictionary, made: Dictionary) -> None:
     """Bind the expressions of what is in `made` and is not so in `before`.
@@ -87,7 +85,7 @@ def _check_new_expressions(before: Dictionary, made: Dictionary) -> None:
         renames_column = len(old.columns) == len(table.columns) and old.column_names != table.column_names
         if (place, text) not in stored and not renames_column:
             with _placed(text):
-                _, _, value = new_expression(text, made, table, _ROW, place)
+                _, _, value = new_expression(text, made, table, ROW_REL, place)
             if place in IMMUTABLE_PLACES:
                 _require_immutable(value, text, place)
 
@@ -117,9 +115,9 @@ def _check_table(table: Table, checked: Table | None, dictionary: Dictionary) ->
                 bound_default(dictionary, table, position)
         if column.generated is not None:
             with _placed(column.generated):
-                _, _, value = stored_expression(column.generated, dictionary, table, _ROW, "GENERATED")
+                _, _, value = stored_expression(column.generated, dictionary, table, ROW_REL, "GENERATED")
                 _require_immutable(value, column.generated, "GENERATED")
-                bound_generated(dictionary, table, position, _ROW)
+                bound_generated(dictionary, table, position, ROW_REL)
                 if column.is_virtual:
                     _require_built_in(value)
     known = set() if checked is None else {check.expression for check in checked.checks}
@@ -142,11 +140,11 @@ def _check_index(index: IndexDef, dictionary: Dictionary) -> None:
     for part in index.columns:
         if part.expression is not None:
             with _placed(part.expression):
-                value = bound_expression(table, part.expression, dictionary, _ROW)
+                value = bound_expression(table, part.expression, dictionary)
             _require_immutable(value, part.expression, "an index expression")
     if index.where is not None:
         with _placed(index.where):
-            value = bound_condition(table, index.where, dictionary, _ROW)
+            value = bound_condition(table, index.where, dictionary)
         _require_immutable(value, index.where, "an index predicate")
     types = part_types(table, index, dictionary)
     if index.exclusion is not None:
@@ -197,7 +195,7 @@ def _require_immutable(value: Expr, text: str, place: str) -> None:
 def check_row_filter(dictionary: Dictionary, table: Table, text: str) -> None:
     """Raise an error unless a publication can evaluate a condition later, without a session."""
     with _placed(text):
-        context, node, value = new_expression(text, dictionary, table, _ROW, "PUBLICATION WHERE")
+        context, node, value = new_expression(text, dictionary, table, ROW_REL, "PUBLICATION WHERE")
         boolean(context, node, value, "PUBLICATION WHERE")
     names = referenced_columns(text)
     columns = [one for one in table.columns if one.name in names]
@@ -219,7 +217,7 @@ def check_is_volatile(dictionary: Dictionary, table: Table, check: Check) -> boo
 
 def change_is_volatile(dictionary: Dictionary, table: Table, using: str) -> bool:
     """Whether what USING computes over a row of `table` may be another value each time."""
-    return needs_transaction(new_expression(using, dictionary, table, _ROW, "ALTER TABLE")[2])
+    return needs_transaction(new_expression(using, dictionary, table, ROW_REL, "ALTER TABLE")[2])
 
 
 def default_is_volatile(dictionary: Dictionary, table: Table, position: int) -> bool:

@@ -11,7 +11,7 @@ from exdbsql.engine.mvcc.base.keys import KeyPart, canonical
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.mvcc.tables.computed_index import IndexFunction
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, column_part
-from exdbsql.engine.query.binder.definitions import stored_expression
+from exdbsql.engine.query.binder.definitions import ROW_REL, stored_expression
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.definitions.index_routines import may_read_zones
@@ -38,17 +38,17 @@ def index_function(table: Table, definition: IndexDef, dictionary: Dictionary) -
     Raises:
         ProgrammingError: what binding finds (42883, 42703, 42804).
     """
-    module, compiler = expression_compiler(Definitions(dictionary, {}), {1: "row"})
+    module, compiler = expression_compiler(Definitions(dictionary, {}), {ROW_REL: "row"})
     made = [_part(table, column, dictionary, compiler) for column in definition.columns]
     codes = [code for code, _ in made]
     result = codes[0] if len(codes) == 1 else f"({', '.join(codes)})"
     if definition.where is not None:
-        condition = compiler.true(bound_condition(table, definition.where, dictionary, 1))
+        condition = compiler.true(bound_condition(table, definition.where, dictionary))
         result = f"({result}) if {condition} else {module.bind('outside', OUTSIDE)}"
     value_of = compile_function(module, ["row", "txn=None"], result)
-    if _depends_on_settings(table, definition, dictionary):
+    bound = tuple(bound_expression(table, text, dictionary) for text, _ in index_expressions(definition))
+    if any(map(_depends_on_settings, bound)):
         value_of = partial(ISO_ONLY.run, value_of)
-    bound = tuple(bound_expression(table, text, dictionary, 1) for text, _ in index_expressions(definition))
     if _may_read_numbers(bound):
         value_of = partial(with_any_digits, value_of)
     parts = tuple(part for _, part in made)
@@ -64,26 +64,19 @@ def part_types(table: Table, definition: IndexDef, dictionary: Dictionary) -> li
         if column.expression is None:
             types.append(table.column(column.name).type)
             continue
-        types.append(kind := bound_expression(table, column.expression, dictionary, 1).known_type)
+        types.append(kind := bound_expression(table, column.expression, dictionary).known_type)
         if not kind.has_order and definition.method in ORDERED_METHODS:
             message = f"the expression {column.expression} cannot be part of a key: the type {kind} has no order"
             raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT)
     return types
 
 
-def _depends_on_settings(table: Table, definition: IndexDef, dictionary: Dictionary) -> bool:
-    """Whether the index's expressions may read DateStyle, TimeZone or bytea_output. Its keys must not."""
-    for text in filter(None, [definition.where, *(column.expression for column in definition.columns)]):
-        value = bound_expression(table, text, dictionary, 1)
-        if depends_on_zone(value):
-            return True
-        parts = walk(value)
-        types = [part.type.element or part.type for part in parts if isinstance(part, Expr) and part.type is not None]
-        if any(t.is_text for t in types) and any(t.name.startswith(("date", "time")) for t in types):
-            return True
-        if any(t.is_text or t.is_json for t in types) and any(t.name == "bytea" for t in types):
-            return True
-    return False
+def _depends_on_settings(value: Expr) -> bool:
+    """Whether an expression may read DateStyle, TimeZone or bytea_output. The keys of an index must not."""
+    types = [part.type.element or part.type for part in walk(value) if isinstance(part, Expr) and part.type is not None]
+    prints_dates = any(t.is_text for t in types) and any(t.name.startswith(("date", "time")) for t in types)
+    prints_bytes = any(t.is_text or t.is_json for t in types) and any(t.name == "bytea" for t in types)
+    return depends_on_zone(value) or prints_dates or prints_bytes
 
 
 def _may_read_numbers(expressions: tuple[Expr, ...]) -> bool:
@@ -101,7 +94,7 @@ def _part(
         code = f"row[{table.column_index(column.name)}]"
     else:
         text = column.collated_expression
-        expr = bound_expression(table, text, dictionary, 1) if text else column_key(table, column, 1)
+        expr = bound_expression(table, text, dictionary) if text else column_key(table, column, ROW_REL)
         may_be_nan = expr.known_type.is_float or expr.known_type.name == "numeric"
         part = KeyPart(True, may_be_nan, column.descending, column.nulls_swapped)
         code = compiler.value(unpadded_key(expr) if column.ignores_padding else expr)
@@ -110,15 +103,15 @@ def _part(
     return code, part
 
 
-def bound_expression(table: Table, text: str, dictionary: Dictionary, rel: int) -> Expr:
-    """An expression in the key of an index, over a row as relation `rel`."""
-    context, node, expr = stored_expression(text, dictionary, table, rel, "an index expression", nullable=False)
+def bound_expression(table: Table, text: str, dictionary: Dictionary) -> Expr:
+    """An expression in the key of an index."""
+    context, node, expr = stored_expression(text, dictionary, table, ROW_REL, "an index expression", nullable=False)
     if expr.type is None:
         expr = operators.resolved(context, node, expr, TEXT)
     return expr
 
 
-def bound_condition(table: Table, text: str, dictionary: Dictionary, rel: int) -> Expr:
-    """The condition of a partial index, over a row as relation `rel`."""
-    context, node, value = stored_expression(text, dictionary, table, rel, "an index predicate", nullable=False)
+def bound_condition(table: Table, text: str, dictionary: Dictionary) -> Expr:
+    """The condition of a partial index."""
+    context, node, value = stored_expression(text, dictionary, table, ROW_REL, "an index predicate", nullable=False)
     return operators.boolean(context, node, value, "WHERE")

@@ -27,6 +27,7 @@ from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.definitions.expression_checks import check_is_volatile
 from exdbsql.engine.query.ir.statements import CheckedRow
 from exdbsql.engine.query.semantics import operators
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.sql_types import SqlType
@@ -57,18 +58,14 @@ def accepted_function(table: Table, catalog: Catalog) -> Callable[..., Row]:
 
 def _defaults(table: Table, catalog: Catalog) -> Callable[[Any], Row]:
     exprs = [bound_default(catalog.dictionary, table, at) for at in range(len(table.columns))]
-    module = Module(catalog)
-    compiler = RowsCompiler(module).streams.expressions(module.root)
+    module, compiler = expression_compiler(catalog, {})
     return compile_function(module, ["txn"], f"({', '.join(map(compiler.value, exprs))},)")
 
 
 def default_function(table: Table, catalog: Catalog, position: int) -> Callable[[Any], Any]:
     """A function from a transaction to the default of one column, another one each time if it is volatile."""
-    module = Module(catalog)
-    value = (
-        RowsCompiler(module).streams.expressions(module.root).value(bound_default(catalog.dictionary, table, position))
-    )
-    return compile_function(module, ["txn"], value)
+    module, compiler = expression_compiler(catalog, {})
+    return compile_function(module, ["txn"], compiler.value(bound_default(catalog.dictionary, table, position)))
 
 
 def condition_function(text: str, catalog: Catalog, table: Table) -> Callable[[Row], bool]:
@@ -99,12 +96,8 @@ def change_function(
         if isinstance(part, int) and table.columns[part].type == target:
             codes.append(f"row[{part}]")
             continue
-        text = part if isinstance(part, str) else _quoted(table.columns[part].name)
+        text = part if isinstance(part, str) else quote_name(table.columns[part].name)
         context, node, value = new_expression(text, catalog.dictionary, table, ROW_REL, "ALTER TABLE")
         value = in_utc(operators.assigned, context, node, value, target, name)
         codes.append(compiler.value(with_definition_names(context, value)))
     return compile_function(module, _OF_ROW, f"({', '.join(codes)},)" if codes else "()")
-
-
-def _quoted(name: str) -> str:
-    return '"' + name.replace('"', '""') + '"'

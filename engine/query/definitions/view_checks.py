@@ -25,28 +25,21 @@ def check_views(before: Dictionary, made: Dictionary) -> None:
         if view.is_temporary:
             continue
         if before.views.get(name) == view:
-            _check_unchanged(view, before, made)
+            # A view that an upgrade has already broken blocks no change.
+            if (error := _error_of(view, made)) and not _error_of(view, before):
+                raise error
         elif before.tables != made.tables:
             bind_stored(check_view, view, made)
         else:
             check_view(view, made)
 
 
-def _check_unchanged(view: View, before: Dictionary, made: Dictionary) -> None:
-    """A view that an upgrade has already broken blocks no change."""
-    try:
-        bind_stored(check_view, view, made)
-    except Error:
-        if _binds(view, before):
-            raise
-
-
-def _binds(view: View, dictionary: Dictionary) -> bool:
+def _error_of(view: View, dictionary: Dictionary) -> Error | None:
     try:
         bind_stored(check_view, view, dictionary)
-    except Error:
-        return False
-    return True
+    except Error as error:
+        return error
+    return None
 
 
 def check_view(view: View, dictionary: Dictionary) -> list[str]:
