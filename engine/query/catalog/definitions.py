@@ -2,19 +2,23 @@
 
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 
 from exdbsql.engine.mvcc.indexing.index_methods import classes_of, find_class
+from exdbsql.engine.query.catalog.member_names import operator_sql
 from exdbsql.engine.query.catalog.source import CatalogSource
+from exdbsql.engine.query.functions.registry import RoutineKind
 from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.identifiers import quote_name, quote_names
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import TokenKind, tokenize
 from exdbsql.schema.model.canonical import called_function
-from exdbsql.schema.model.printer import direction_sql, index_clauses_sql, timing_sql, unique_key_sql
+from exdbsql.schema.model.printer import direction_sql, exclusion_sql, index_clauses_sql, timing_sql, unique_key_sql
 from exdbsql.schema.model.stored_calls import trees
 from exdbsql.schema.model.table import (
     Check,
     Column,
+    Exclusion,
     ForeignKey,
     IndexColumn,
     IndexDef,
@@ -24,6 +28,7 @@ from exdbsql.schema.model.table import (
     UniqueKey,
 )
 from exdbsql.schema.syntax.nodes import Call
+from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import stored_type_sql
 
 _CALL = re.compile(r'(?>\w+|"[^"]*"|\.)++\(.*\)')
@@ -46,6 +51,13 @@ def domain_constraints(source: CatalogSource) -> Iterator[tuple[int, Table, Chec
             yield source.oid_of.constraint(name, check.name), table, Check(*check)
 
 
+def exclusions(source: CatalogSource) -> Iterator[tuple[int, IndexDef, Exclusion]]:
+    """Each EXCLUDE constraint with its OID."""
+    for index in source.indexes.values():
+        if index.exclusion is not None:
+            yield source.oid_of.constraint(index.table, index.name), index, index.exclusion
+
+
 def column_expression(column: Column) -> str | None:
     """The stored default or generation expression. A string literal is cast to the column's type."""
     text = column.generated or column.default
@@ -63,6 +75,11 @@ def called_name(expression: str) -> str | None:
     return bare_name(tree.name) if isinstance(tree, Call) and not tree.is_sql_form else None
 
 
+def _part_type(source: CatalogSource, index: IndexDef, part: IndexColumn) -> SqlType:
+    table = source.dictionary.tables[index.table]
+    return source.expression_type(part.expression, table) if part.expression else table.column(part.name).type
+
+
 def index_part_sql(source: CatalogSource, index: IndexDef, part: IndexColumn, pretty: bool) -> str:
     """A key column or expression, without its direction."""
     if part.expression is None:
@@ -78,12 +95,11 @@ def _collation_sql(source: CatalogSource, index: IndexDef, part: IndexColumn) ->
     return "" if name is None or name == own else f" COLLATE {source.names.shown_collation(name)}"
 
 
-def operator_class_sql(source: CatalogSource, index: IndexDef, part: IndexColumn) -> str:
+def _operator_class_sql(source: CatalogSource, index: IndexDef, part: IndexColumn) -> str:
     """The operator class of a key part after a space. It is omitted if it is the default."""
-    name, table = part.operator_class, source.dictionary.tables[index.table]
-    if name is None:
+    if (name := part.operator_class) is None:
         return ""
-    kind = table.column(part.name).type if part.expression is None else source.expression_type(part.expression, table)
+    kind = _part_type(source, index, part)
     if not part.class_sql:
         return f" {name}" if part.expression is not None or kind.is_text else ""
     found = find_class(index.method, name, kind)
@@ -98,7 +114,7 @@ def index_sql(source: CatalogSource, index: IndexDef, pretty: bool = False) -> s
     parts = [
         index_part_sql(source, index, part, pretty)
         + _collation_sql(source, index, part)
-        + operator_class_sql(source, index, part)
+        + _operator_class_sql(source, index, part)
         + direction_sql(part)
         for part in index.columns
     ]
@@ -133,3 +149,29 @@ def _foreign_key_sql(source: CatalogSource, key: ForeignKey) -> str:
     if key.on_delete_columns:
         text += f" ({quote_names(key.on_delete_columns)})"
     return text + timing_sql(key)
+
+
+def exclusion_definition(source: CatalogSource, index: IndexDef, pretty: bool) -> str:
+    """An EXCLUDE constraint without its name."""
+    parts = [
+        index_part_sql(source, index, part, pretty)
+        + (_operator_class_sql(source, index, part) if index.method != "btree" else "")
+        + direction_sql(part)
+        for part in index.columns
+    ]
+    where = index.where and source.expression_sql(index.where, source.dictionary.tables[index.table], pretty)
+    assert index.exclusion is not None
+    pairs = zip(index.exclusion.operators, (_part_type(source, index, one) for one in index.columns), strict=True)
+    signs = tuple(operator_sql(sign, (kind, kind), source.names) for sign, kind in pairs)
+    return exclusion_sql(replace(index, exclusion=replace(index.exclusion, operators=signs)), parts, where)
+
+
+def operator_oids(source: CatalogSource, index: IndexDef, exclusion: Exclusion) -> Iterator[int]:
+    """The OID of each operator. A type without its own entry uses that of a general type."""
+    listed = [pair for _, entries in source.entries for pair in entries.signatures.items()]
+    for part, sign in zip(index.columns, exclusion.operators, strict=True):
+        kind = _part_type(source, index, part)
+        known = {one.args: oid for oid, one in listed if one.name == sign and one.kind is RoutineKind.OPERATOR}
+        general = "anyarray" if kind.is_array else "anyenum" if kind.is_enum else "numrange" if kind.subtype else "text"
+        names = (kind.name, "inet" if kind.name == "cidr" else "record" if kind.is_composite else general)
+        yield next((known[name, name] for name in names if (name, name) in known), 0)

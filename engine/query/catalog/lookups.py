@@ -15,7 +15,7 @@ from exdbsql.engine.query.catalog import (
     triggers,
     types,
 )
-from exdbsql.engine.query.catalog.exclusions import exclusion_definition, exclusions
+from exdbsql.engine.query.catalog.definitions import exclusion_definition, exclusions
 from exdbsql.engine.query.catalog.object_descriptions import described_relation, descriptions_in
 from exdbsql.engine.query.catalog.partition_functions import PartitionLookups
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures

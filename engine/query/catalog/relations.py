@@ -6,9 +6,15 @@ from functools import partial
 from typing import Any, Final
 
 from exdbsql.engine.query.catalog import oids, partitions, roles, sizes
-from exdbsql.engine.query.catalog.definitions import called_name, column_expression, constraints, domain_constraints
+from exdbsql.engine.query.catalog.definitions import (
+    called_name,
+    column_expression,
+    constraints,
+    domain_constraints,
+    exclusions,
+    operator_oids,
+)
 from exdbsql.engine.query.catalog.dependencies import Address, address_of
-from exdbsql.engine.query.catalog.exclusions import exclusions, operator_oids
 from exdbsql.engine.query.catalog.index_methods import class_of_part
 from exdbsql.engine.query.catalog.policies import policies_in
 from exdbsql.engine.query.catalog.schema_objects import collation_oid, listed_objects

@@ -8,11 +8,12 @@ from exdbsql.engine.query.catalog.index_methods import ordered_types
 from exdbsql.engine.query.catalog.oids import LANGUAGES, OWNER
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
-from exdbsql.engine.query.catalog.user_operators import operator_rows
 from exdbsql.engine.query.functions.described import COMPARISONS
 from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind, Signature
+from exdbsql.schema.lexer.stored_names import bare_name, schema_of
 from exdbsql.schema.model.access import language_key
 from exdbsql.schema.model.oids import built_in_type_oid
+from exdbsql.schema.model.routines import Routine
 
 _MODES: Final = {"in": "i", "out": "o", "inout": "b", "variadic": "v", "table": "t"}
 _MODIFICATIONS: Final = {"read_only": "r", "shareable": "s", "read_write": "w"}
@@ -86,9 +87,37 @@ def pg_aggregate(source: CatalogSource) -> Rows:
             )  # fmt: skip
 
 
+def _linked(source: CatalogSource, operator: Routine, link: str) -> int:
+    """The commutator or the negator, preferably of the same schema. Either operator may name the other."""
+    operands = operator.arguments[:: -1 if link == "commutator" else 1]
+    for other in sorted(source.whole.operators, key=lambda one: schema_of(one.name) != schema_of(operator.name)):
+        pairs = (operator, other), (other, operator)
+        if other.arguments == operands and any(getattr(a.operation, link) == bare_name(b.name) for a, b in pairs):
+            return source.oid_of.routine(other)
+    return 0
+
+
+def _user_operators(source: CatalogSource) -> Rows:
+    """One row for each user-defined operator."""
+    for one in source.operators:
+        assert one.operation is not None
+        operands = [source.oid_of.type(source.routine_type(operand.type)) for operand in one.arguments]
+        (*left, right), options = operands, one.operation
+        function = Procedures(source).closest(options.function, operands)
+        yield row(
+            oid=source.oid_of.routine(one), oprname=bare_name(one.name), oprnamespace=source.namespace(one.name),
+            oprowner=roles.owner_id(source.access, one.key), oprkind="b" if left else "l", oprcanmerge=options.merges,
+            oprcanhash=options.hashes, oprleft=left[0] if left else 0, oprright=right,
+            oprresult=source.oid_of.type(source.routine_type(one.result)),
+            oprcom=_linked(source, one, "commutator"), oprnegate=_linked(source, one, "negator"),
+            oprcode=function.oid if function else 0,
+            oprrest=options.restrict or "-", oprjoin=options.join or "-",
+        )  # fmt: skip
+
+
 def pg_operator(source: CatalogSource) -> Rows:
     """The rows of ``pg_operator``."""
-    yield from operator_rows(source)
+    yield from _user_operators(source)
     known = _operator_oids(source)
     for schema, oid, one in _signatures(source, RoutineKind.OPERATOR):
         *left, right = map(built_in_type_oid, one.args)

@@ -104,14 +104,10 @@ def trigger_sql(source: CatalogSource, procedures: Procedures, listed: ListedTri
     return " ".join((*parts, action_sql(procedures, listed)))
 
 
-def column_numbers(source: CatalogSource, trigger: Trigger) -> list[int]:
-    """The numbers of the columns of UPDATE OF."""
-    return [source.dictionary.tables[trigger.relation].column_index(name) + 1 for name in trigger.columns]
-
-
 def pg_trigger(source: CatalogSource) -> Rows:
     """The rows of ``pg_trigger``."""
     for oid, one, function, constraint, key, other in all_triggers(source, Procedures(source)):
+        numbers = [source.dictionary.tables[one.relation].column_index(name) + 1 for name in one.columns]
         index = key and source.referenced_index(key)
         yield row(
             oid=oid, tgrelid=source.oid_of.relation(one.relation), tgname=one.name, tgfoid=function.oid,
@@ -119,6 +115,6 @@ def pg_trigger(source: CatalogSource) -> Rows:
             tgenabled=one.firing[0].upper(), tgisinternal=key is not None, tgconstrrelid=source.oid_of.relation(other) if key else 0,
             tgconstrindid=source.oid_of.relation(index.name) if index else 0, tgconstraint=constraint,
             tgdeferrable=one.is_deferrable, tginitdeferred=one.is_initially_deferred, tgnargs=len(one.arguments),
-            tgattr=array(column_numbers(source, one)), tgargs="".join(f"{text}\0" for text in one.arguments).encode(),
+            tgattr=array(numbers), tgargs="".join(f"{text}\0" for text in one.arguments).encode(),
             tgqual=one.condition, tgoldtable=one.old_table, tgnewtable=one.new_table, tgparentid=parent_trigger(source, one),
         )  # fmt: skip
