@@ -68,7 +68,7 @@ def authorize_ddl(dictionary: Dictionary, statement: ddl.DdlStatement, *, may_ad
         require_schema(dictionary, statement.key.name)
     if access.role(user).superuser:
         return
-    is_drop = isinstance(statement, (ddl.DropTable, ddl.DropView, ddl.DropSequence, ddl.DropIndex, ddl.DropType))
+    is_drop = isinstance(statement, ddl.Drop | ddl.DropType)
     altered = [key for key in _altered(dictionary, statement) if key is not None]
     named = [key.name for key in altered if key.kind not in ("schema", "database")]
     read = sorted(read_relations(statement.view.query)) if isinstance(statement, ddl.CreateView) else []

@@ -1,13 +1,11 @@
 """Applies the statements on triggers, with PostgreSQL's rules. Each function checks its own privileges."""
 
-from typing import Final
-
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.entries import with_entry, with_triggers
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access import ObjectKey, schema_key
+from exdbsql.schema.model.access import SYSTEM_COLUMNS, ObjectKey, schema_key
 from exdbsql.schema.model.ddl_actions import SetFiring
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import row_references
@@ -17,8 +15,6 @@ from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS, Trigger
 from exdbsql.schema.structures.copies import replace
-
-SYSTEM_COLUMNS: Final = ("tableoid", "ctid", "xmin", "xmax", "cmin", "cmax")
 
 
 def _relation_key(dictionary: Dictionary, name: str, role: str) -> ObjectKey:

@@ -11,11 +11,11 @@ from exdbsql.engine.query.bound.fixed_columns import fixed_targets, joined_items
 from exdbsql.engine.query.semantics.name_log import Author, NameLog, Referent
 from exdbsql.engine.query.semantics.scope import Source
 from exdbsql.schema.bound.refs import database_of, spelled_objects
-from exdbsql.schema.changes.trigger_changes import SYSTEM_COLUMNS
 from exdbsql.schema.ddl.routine_constants import named_routine
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, sibling_name
 from exdbsql.schema.lexer.tokens import Token, TokenKind, scan, top_level
+from exdbsql.schema.model.access import SYSTEM_COLUMNS
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import Edits, Reference, references_in, replaced
