@@ -210,7 +210,7 @@ class Windowed:
 
     def first_value(self, values: Sequence[Any], frame: WindowFrame) -> list[Any]:
         """``first_value(value)``."""
-        if frame.start is None and frame.exclude == "no others":
+        if frame.start is None and (frame.end or 0) >= 0 and frame.exclude == "no others":
             return self._each(lambda part: repeat(values[part[0]], len(part)))
         return self._value_of_frame(values, frame, None, from_end=False)
 
@@ -223,7 +223,7 @@ class Windowed:
                 ends_repeated(_gathered(values, part), groups)
                 for part, groups in zip(self.parts, self.groups, strict=True)
             )
-        if frame.exclude == "no others" and frame.mode == "rows" and frame.end == 0:
+        if frame.exclude == "no others" and frame.mode == "rows" and frame.end == 0 and (frame.start or 0) <= 0:
             return list(values)  # the row itself is always in its frame
         return self._value_of_frame(values, frame, None, from_end=True)
 

@@ -107,3 +107,16 @@ def test_random_windows(seed: int) -> None:
         got = ours.execute(sql).fetchall()
         assert len(got) == len(expected)
         assert all(a[0] == b[0] and close(a[1], b[1]) and a[2] == b[2] for a, b in zip(got, expected, strict=True)), sql
+
+
+@pytest.mark.parametrize(
+    ("function", "frame", "expected"),
+    [
+        ("first_value", "ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING", [None, 1, 1]),
+        ("first_value", "GROUPS BETWEEN UNBOUNDED PRECEDING AND 2 PRECEDING", [None, None, 1]),
+        ("last_value", "ROWS BETWEEN 1 FOLLOWING AND 0 FOLLOWING", [None, None, None]),
+    ],
+)
+def test_an_empty_frame_has_no_value(function: str, frame: str, expected: list[int | None]) -> None:
+    rows = exdbsql.connect().execute(f"SELECT {function}(x) OVER (ORDER BY x {frame}) FROM generate_series(1, 3) x")
+    assert [value for (value,) in rows] == expected
