@@ -81,6 +81,8 @@ def _add_column(dictionary: Dictionary, table: Table, action: actions.AddColumn)
         generated_expression(column.generated, table.name, (*table.column_names, column.name), generated)
     made = replace(table, columns=(*table.columns, column))
     require_types(made, dictionary)
+    if column.default is not None:  # PostgreSQL evaluates it even if the table is empty.
+        default_expression(column.default, column.type, must_fit=True)
     parts: dict[str, Any] = {}
     if action.sequence is not None:
         made, sequence = with_own_sequence(made, column.name, action.sequence, dictionary.relation_names())

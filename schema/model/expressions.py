@@ -8,10 +8,11 @@ checks functions and types.
 
 from collections.abc import Collection, Mapping
 from decimal import Decimal
+from functools import partial
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean, quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import closing_token, scan
@@ -25,7 +26,7 @@ from exdbsql.schema.types.number_types import read_numeric
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.input_clock import at_time
 from exdbsql.schema.values.session_zone import EPOCH
-from exdbsql.schema.versioning.overrides import bind_stored
+from exdbsql.schema.versioning.overrides import bind_stored, overridable
 
 _AGGREGATES: Final = frozenset(
     ["count", "sum", "avg", "min", "max", "array_agg", "string_agg", "bool_and", "bool_or", "stddev", "variance"]
@@ -46,11 +47,11 @@ def check_expression(text: str, table: str, columns: Collection[str] | None, pla
     return canonical_text(text, bare_name(table))
 
 
-def default_expression(text: str, column_type: SqlType | None) -> str | None:
+def default_expression(text: str, column_type: SqlType | None, *, must_fit: bool = False) -> str | None:
     """The expression of a DEFAULT, canonical; None for NULL, which is the same as no default.
 
-    `column_type` is None where it is not known yet. Plain literals must fit the column's type: raises DataError or ProgrammingError
-    42804 as an INSERT would.
+    `column_type` is None where it is not known yet. A plain literal must pass `check_default_literal`. With
+    `must_fit`, it raises all that an INSERT would.
     """
     root = _parse(text)
     _refuse(root, text, "DEFAULT expressions")
@@ -61,8 +62,22 @@ def default_expression(text: str, column_type: SqlType | None) -> str | None:
         return None
     is_literal, value = literal_value(root)
     if is_literal and column_type is not None and not (isinstance(value, bool) or column_type.names_objects):
-        at_time(EPOCH, column_type.coerce, value)  # The session reads 'now' later.
+        check = column_type.coerce if must_fit else partial(check_default_literal, column_type)
+        at_time(EPOCH, check, value)  # The session reads 'now' later.
     return canonical_text(text, "")
+
+
+@overridable
+def check_default_literal(column_type: SqlType, value: Any) -> None:
+    """Raise DataError for a string that the type cannot read, and 42804 for a number that it cannot take.
+
+    As in PostgreSQL, a length, a precision or a number's range fails only the statement that uses the default.
+    """
+    try:
+        column_type.unconstrained.coerce(value)
+    except DataError as error:
+        if isinstance(value, str) or error.sqlstate != sqlstate.NUMERIC_VALUE_OUT_OF_RANGE:
+            raise
 
 
 def generated_expression(

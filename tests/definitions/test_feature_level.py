@@ -38,6 +38,7 @@ LOGGED_BY_THE_RELEASE = [
     "CREATE VIEW n7 AS SELECT nextval(CAST('s' AS regclass))",
     *(f"ALTER TYPE e{i} RENAME TO renamed{i}" for i in (1, 2, 3)),
     *["CREATE VIEW n11 AS SELECT @ a AS a FROM t"] * released.LIBRARIES.exists(),  # a later sqlglot parses it
+    "ALTER TABLE t ALTER a SET DEFAULT 3000000000",
     "CREATE VIEW n8 AS SELECT N'x'",
     "ALTER TABLE t ALTER b SET DEFAULT N'x'",
     "CREATE INDEX ON t (date(at))",

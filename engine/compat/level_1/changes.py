@@ -19,6 +19,7 @@ from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_actions import AlterAction
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement, DropTable
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.expressions import check_default_literal
 from exdbsql.schema.model.table import Sequence
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.date_style import ISO_ONLY, DateStyle
@@ -96,3 +97,8 @@ def _write_all_rows(current: AnyFunction, action: altered_rows.Action, *argument
 def _validate_rows(current: AnyFunction, reference: Any, written: foreign_key_checks.Written) -> Any:
     """A stored row cannot reference a row that the same transaction writes."""
     return current(reference, {table: dict.fromkeys(rows) for table, rows in written.items()})
+
+
+@LEVEL_1.replaces(check_default_literal)
+def _default_must_fit(_: AnyFunction, column_type: SqlType, value: object) -> None:
+    column_type.coerce(value)

@@ -125,7 +125,7 @@ MISTAKES = [
     ("create table t (a ^intger)", "42704", 'did you mean "integer"?'),
     ("create table t (a varchar(^0))", "22023", "between 1 and"),
     ("create table t (a int default ^'abc')", "22P02", 'invalid input syntax for type integer: "abc"'),
-    ("create table t (a varchar(2) default ^'abc')", "22001", "too long"),
+    ("create table t (a smallint default ^'40000')", "22003", "out of range"),
     ("create table t (a int default 1 ^2)", "42601", 'at or near "2"'),
     ("create table t (a int default 1 ^default 2)", "42601", "multiple default values"),
     ("create table t (a int default ^)", "42601", "Expected an expression"),
