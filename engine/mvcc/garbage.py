@@ -29,7 +29,7 @@ class Garbage:
         self._parts: deque[Sized] = deque()
 
     def _old_versions(self) -> list[dict[Any, Any]]:
-        return [self._store._chains, *(index._former_values() for index in self._store.table.indexes.values())]
+        return [self._store._chains, *(index._gone for index in self._store.table.indexes.values())]
 
     @contextmanager
     def collecting(self) -> Iterator[None]:

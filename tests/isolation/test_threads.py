@@ -85,7 +85,7 @@ def check_empty(database: Database) -> None:
     assert engine.recent.entries is None
     assert not any(engine.stats()["version_chains"].values())
     for store in engine.tables.values():
-        assert not any(index._gone for index in store.indexes.values())
+        assert not any(index._former_values(0) for index in store.indexes.values())
         store.check()
 
 

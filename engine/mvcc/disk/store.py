@@ -131,7 +131,7 @@ class DiskStore(DiskRows):
         self.table.arm_disposals()
         for index in self.table._all_indexes():
             index.adopt(index.new_entries(is_ordered=True))
-            index._gone = {}
+            index._gone, index._gone_in_bulk = {}, ()
         self.table.sharing.clear()
         self._moved_at = None
         release_when_quiet()

@@ -17,7 +17,7 @@ from exdbsql.engine.mvcc.builds.build import FixedRows, Source
 from exdbsql.engine.mvcc.memory.index_build import IndexBuild
 from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.memory.takeover import converted_size
-from exdbsql.engine.mvcc.tables.index import Gone, Index, LazyGone
+from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import AFTER_ALL
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error
@@ -67,7 +67,7 @@ class BorrowedStore(MemoryStore):
             lent = {**lent, table.primary: lender.table.primary}
         for index, former in lent.items():
             index.share_entries(former)
-            index._gone = _BorrowedGone(partial(lender._former_values, former))
+            index._gone_in_bulk = ((AFTER_ALL, partial(lender._former_values, former, snapshot)),)
         self._lent = {index.disposal for index in lent}
 
     def sample(self, size: int) -> list[Row]:
@@ -83,13 +83,6 @@ class BorrowedStore(MemoryStore):
         return {
             index.disposal: index.size() for index in self.table.indexes.values() if index.disposal not in self._lent
         }
-
-
-class _BorrowedGone(LazyGone):
-    __slots__ = ()
-
-    def built(self) -> Gone:
-        return self._build()
 
 
 class _BorrowedRows(Mapping[Key, Row]):

@@ -31,7 +31,7 @@ def serves(store: MemoryRows, snapshot: int, commit_lock: AbstractContextManager
                 return False
             if store._predecessor is old and indexes == store.table.secondary_indexes():
                 for index, values in zip(indexes, gone, strict=True):
-                    index._gone = merged(index, values, index._former_values())
+                    index._gone = merged(index, values, index._gone)
                 for key, chain in store._chains.items():
                     for changed_at, preimage in reversed(links(chain)):
                         chains[key] = longer(chains.get(key), changed_at, preimage)

@@ -27,6 +27,7 @@ from exdbsql.engine.mvcc.memory.rows import MemoryRows
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.scan_state import scan_state
 from exdbsql.engine.mvcc.tables.storage import NEWEST, View, Writes
+from exdbsql.schema.threads.preemption import yielding
 
 _BULK_BATCH: Final = 32
 _LARGE_BUCKET: Final = 256
@@ -41,32 +42,35 @@ _SORTED_AT_ONCE: Final = 50_000
 class RemovedEntries:
     """One transaction's sorted copy of `Index._former_values`."""
 
-    __slots__ = ("_count", "_entries", "_snapshot", "_source", "_version")
+    __slots__ = ("_counts", "_entries", "_snapshot", "_sources", "_version")
 
     def __init__(self) -> None:
-        self._source: object = None
+        self._sources: list[dict[Any, Any]] = []
         self._snapshot = -1
         self._version: object = None
-        self._count = 0
+        self._counts: list[int] = []
         self._entries = SortedBlocks()
 
     def current(self, store: MemoryRows, index: Index, snapshot: int) -> SortedBlocks:
-        """Add the values that are new since the last call. While a snapshot is open, the source dict only grows."""
-        if self._source is None and self._follow_recent_commits(store, index, snapshot):
+        """Add the values that are new since the last call. While a snapshot is open, a source dict only grows."""
+        if not self._sources and self._follow_recent_commits(store, index, snapshot):
             return self._entries
-        source = store._former_values(index)
-        is_known = source is self._source and snapshot == self._snapshot
-        self._source = None  # an interrupted update starts over
-        count = len(source)
-        values = last_of(source, count - self._count) if is_known else []
-        if not is_known or len(source) != count:
-            values, self._entries = list(source), SortedBlocks()
-            count = len(values)
-        if index.is_primary and count > _SORTED_AT_ONCE:  # the snapshot does not see a key that was inserted after it
-            values = [key for key in values if (link := source[key])[1] is not None or link[2] or link[0] <= snapshot]
+        sources = store._former_values(index, snapshot)
+        is_known = sources and snapshot == self._snapshot and list(map(id, sources)) == list(map(id, self._sources))
+        self._sources, self._version = [], None  # an interrupted update starts over
+        counts, values = list(map(len, sources)), []
+        for source, count, known in zip(sources, counts, self._counts, strict=True) if is_known else ():
+            values += [one for one in last_of(source, count - known) if sum(one in other for other in sources) == 1]
+        if not is_known or list(map(len, sources)) != counts:
+            listed, self._entries = list(map(list, sources)), SortedBlocks()
+            counts = list(map(len, listed))
+            values = listed[0] if len(listed) == 1 else list(dict.fromkeys(yielding(chain(*listed))))
+        if index.is_primary and counts[0] > _SORTED_AT_ONCE:  # The snapshot sees no key that was inserted after it.
+            chains = sources[0]
+            values = [key for key in values if (link := chains[key])[1] is not None or link[2] or link[0] <= snapshot]
         for start in range(0, len(values), _SORTED_AT_ONCE):
             self._entries.add_sorted(index.order.sorted_entries(values[start : start + _SORTED_AT_ONCE]))
-        self._count, self._snapshot, self._source = count, snapshot, source
+        self._counts, self._snapshot, self._sources = counts, snapshot, sources
         return self._entries
 
     def _follow_recent_commits(self, store: MemoryRows, index: Index, snapshot: int) -> bool:
@@ -120,7 +124,7 @@ def seek(
     is_shared = type(bucket) is dict
     if not with_keys and (
         (is_shared and len(bucket) > _LARGE_BUCKET)
-        or (store.table.changed_at > view.snapshot and _lost_many(index, value))
+        or (store.table.changed_at > view.snapshot and _lost_many(index, value, view.snapshot))
     ):
         return chain.from_iterable(_seek_lazily(store, view, index, value, bucket))
     if store.table in view.by_table:
@@ -136,8 +140,9 @@ def seek(
     return committed(store, index, value, _NOTHING, view.snapshot, with_keys)
 
 
-def _lost_many(index: Index, value: Any) -> bool:
-    return not index.is_primary and len(index._former_values().get(value, ())) > MANY_VERSIONS
+def _lost_many(index: Index, value: Any, snapshot: int) -> bool:
+    sources = () if index.is_primary else index._former_values(snapshot)
+    return any(len(gone.get(value, ())) > MANY_VERSIONS for gone in sources)
 
 
 def _seek_lazily(store: MemoryRows, view: View, index: Index, value: Any, bucket: Any) -> Iterator[Iterable[Any]]:
@@ -220,7 +225,7 @@ def read_range(
             if row is _NOTHING or store.table.changed_at > snapshot:
                 if (
                     last
-                    and (row is _NOTHING or _lost_many(index, entry))
+                    and (row is _NOTHING or _lost_many(index, entry, view.snapshot))
                     and len(first := first_committed(store, view, index, entry, key, wanted)) == wanted
                 ):
                     return [*found, *(first.items() if with_keys else first.values())], None
@@ -254,7 +259,7 @@ def _entries_at_snapshot(
 ) -> list[Any]:
     """Read a batch during or after newer commits. An entry that the first step misses is recorded for the second."""
     entries = index._sorted_part.batch(near, far, reverse, size, copy=True)
-    if not (index.is_primary or index._gone):
+    if not (index.is_primary or index._gone or index._gone_in_bulk):
         return entries
     known = _remembered(view, index)
     removed = known.get(RemovedEntries) or known.setdefault(RemovedEntries, RemovedEntries())
@@ -311,14 +316,12 @@ def _first_candidates(store: MemoryRows, index: Index, value: Any, snapshot: int
 
 def _gone_keys(store: MemoryRows, index: Index, value: Any, snapshot: int, most: int = maxsize) -> list[Key]:
     """The first of the keys that lost this value and whose former rows the snapshot may see."""
-    if index.is_primary or not (keys := index._former_values().get(value)):  # `Index._keys` covers a primary key
-        return []
-    if (
-        len(keys) > MANY_VERSIONS
-        and (recent := keys_since(store.table.changed_at, store._recent, snapshot)) is not None
-    ):
-        return first_of(filter(keys.__contains__, recent), most)
-    return first_of(keys, most)
+    found: list[Key] = []
+    for gone in () if index.is_primary else index._former_values(snapshot):  # `Index._keys` covers a primary key
+        if keys := gone.get(value):
+            recent = keys_since(store.table.changed_at, store._recent, snapshot) if len(keys) > MANY_VERSIONS else None
+            found += first_of(keys if recent is None else filter(keys.__contains__, recent), most - len(found))
+    return found
 
 
 def committed(store: MemoryRows, index: Index, value: Any, writes: Writes, snapshot: int, with_keys: bool) -> list[Any]:

@@ -120,9 +120,9 @@ class MemoryRows(Storage):
         keys = list(chains) if among is None else filter(chains.__contains__, among)
         return [key for key in keys if chains[key][0] > snapshot]
 
-    def _former_values(self, index: Index) -> dict[Any, Any]:
+    def _former_values(self, index: Index, snapshot: int) -> list[dict[Any, Any]]:
         """Like `Index._former_values`. The chains serve a primary index, unless its entries are shared."""
-        return self._chains if index.is_primary and not index._gone else index._former_values()
+        return [self._chains] if index.is_primary and not index._gone_in_bulk else index._former_values(snapshot)
 
     def highest_keys(self) -> Iterable[Key]:
         return self._rows

@@ -50,6 +50,6 @@ def _overlapping_keys(
     if keys is not None and overlay is not None:
         keys += own_candidates(overlay, index, conditions)
     if keys is not None and index.store.changed_at > snapshot:
-        gone = index._former_values()
-        keys += [key for value in list(gone) for key in list(gone[value])]
+        for gone in index._former_values(snapshot):
+            keys += [key for value in list(gone) for key in list(gone[value])]
     return keys

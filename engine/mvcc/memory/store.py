@@ -57,7 +57,7 @@ class MemoryStore(MemoryRows):
         self.table.newest, self.table.apply = self._rows.get, compile_and_apply
         for index in self.table.secondary_indexes():
             index.bucket_of = index._buckets.get
-            self._has_gone = self._has_gone or bool(index._gone)
+            self._has_gone = self._has_gone or bool(index._gone or index._gone_in_bulk)
 
     # Reads. `Storage` and `Shortcuts` describe them.
 
@@ -91,7 +91,9 @@ class MemoryStore(MemoryRows):
         newest = self._rows if index.is_primary else index._buckets
         if newest and not newest.keys().isdisjoint(values):
             return True
-        return self.table.changed_at > snapshot and not self._former_values(index).keys().isdisjoint(values)
+        return self.table.changed_at > snapshot and not all(
+            gone.keys().isdisjoint(values) for gone in self._former_values(index, snapshot)
+        )
 
     def has_cached_rows(self) -> bool:
         return (scans := self._scans) is not None and scans.version == self.table.changed_at and ROWS in scans.lists
@@ -242,18 +244,19 @@ class MemoryStore(MemoryRows):
         if not self._chains:
             self._chains = dict.fromkeys(keys, link)
             return
-        if self._chains.keys().isdisjoint(keys):
-            self._chains.update(dict.fromkeys(keys, link))
-            return
-        chains = list(map(self._chains.get, keys))
-        made, deep = {}, set()
-        for identity, chain in dict(zip(map(id, chains), chains, strict=True)).items():
-            new = made[identity] = longer(chain, version, preimage)
-            if new[3] >= THIN_AT_DEPTH and wants_thinning(new):
-                deep.add(identity)
-        self._chains.update(zip(keys, map(made.__getitem__, map(id, chains)), strict=True))
-        if deep:
-            self._deep += [key for key, chain in zip(keys, chains, strict=True) if id(chain) in deep]
+        linked = dict.fromkeys(keys, link)
+        if not self._chains.keys().isdisjoint(keys.keys()):
+            made: dict[int, Chain] = {}
+            last, new, is_deep = None, link, False
+            chained = keys if len(keys) <= len(self._chains) else list(filter(keys.__contains__, self._chains))
+            for key, chain in zip(chained, map(self._chains.get, chained), strict=True):
+                if chain is not last:
+                    last, new = chain, made.setdefault(id(chain), longer(chain, version, preimage))
+                    is_deep = new[3] >= THIN_AT_DEPTH and wants_thinning(new)
+                linked[key] = new
+                if is_deep:
+                    self._deep.append(key)
+        self._chains.update(linked)
 
     # New definitions
 
@@ -306,16 +309,15 @@ class MemoryStore(MemoryRows):
         self._credit = 0
         if self._has_gone:
             for index in self.table.secondary_indexes() if self.table.retired else self.table.indexes.values():
-                if index._gone:
-                    index._gone = {}
+                if index._gone or index._gone_in_bulk:
+                    index._gone, index._gone_in_bulk = {}, ()
             self._has_gone, self._predecessor, self._spent = False, None, []
         return True
 
     def _sweep(self, floor: int) -> None:
         kept: dict[Key, Chain] = {}  # index scans rely on `_chains` never shrinking while a snapshot is open
         for key, chain in self._chains.items():
-            shorter = trimmed(chain, floor)
-            if shorter is not None:
+            if chain[0] > floor and (shorter := trimmed(chain, floor)) is not None:
                 kept[key] = shorter if shorter[3] < chain[3] else chain
         self._chains = kept
         self.table.moves = [commit for commit in self.table.moves if commit[0] > floor]

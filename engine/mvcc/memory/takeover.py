@@ -16,9 +16,9 @@ from exdbsql.engine.mvcc.base.advisory_work import size_estimate
 from exdbsql.engine.mvcc.base.projection import Projection
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.memory.converting_rows import ConvertingRows
-from exdbsql.engine.mvcc.memory.history import chains_after_deletion, gone_from, merged
+from exdbsql.engine.mvcc.memory.history import chains_after_deletion, gone_from
 from exdbsql.engine.mvcc.memory.rows import MemoryRows
-from exdbsql.engine.mvcc.tables.index import Gone, Index, LazyGone
+from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import AFTER_ALL
 from exdbsql.engine.mvcc.tables.table import StoredTable
 
@@ -54,7 +54,7 @@ class Takeover:
         """See `Inheritance`."""
         is_repeated, self._has_begun = self._has_begun, True
         for former in self._indexes.values():
-            former._gone = LazyGone(partial(_all_gone, self._old, former, former._gone))
+            former.note_lazily(partial(_all_gone, self._old, former), AFTER_ALL)
         self._old.table.changed_at = AFTER_ALL
         for index, former in self._indexes.items() if self._omitted else ():
             if is_repeated:
@@ -64,11 +64,10 @@ class Takeover:
         self._store.table.changed_at = version
 
 
-def _all_gone(store: MemoryRows, index: Index, earlier: Gone | LazyGone) -> dict[Any, Any]:
+def _all_gone(store: MemoryRows, index: Index) -> dict[Any, Any]:
     if index.is_primary:
         return chains_after_deletion(store, AFTER_ALL)
-    gone = gone_from(index, store._rows.items(), AFTER_ALL)
-    return merged(index, gone, earlier.built() if isinstance(earlier, LazyGone) else earlier)
+    return gone_from(index, store._rows.items(), AFTER_ALL)
 
 
 @size_estimate

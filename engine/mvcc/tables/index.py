@@ -5,13 +5,15 @@ commit maintains both through `_entries` (:mod:`.indexing.entries` for one colum
 several). A primary key uses the table's rows as its hash part.
 
 Both parts describe the newest committed rows. For older snapshots, `_gone` records which keys lost each value, and at
-which version. It is filled before the parts change and pruned with the version chains.
+which version. It is filled before the parts change and pruned with the version chains. A change of many rows only adds a
+function to `_gone_in_bulk`, which builds such a dict when a reader needs it. Later commits never call that function.
 
 A reader takes keys from the bucket first and from `_gone` second, then checks each row against its snapshot. It thus
 finds every visible row at any point in a concurrent commit.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from functools import cache, partial
 from itertools import compress, pairwise
 from operator import is_not, itemgetter, ne
 from sys import maxsize
@@ -48,28 +50,8 @@ Moves = tuple[list[Key], list[Row], list[Row]]
 
 Gone = dict[Any, dict[Key, int]]
 
-
-class LazyGone:
-    """The `_gone` dict of a bulk change. It is built on first use, because usually no snapshot needs it."""
-
-    __slots__ = ("_build", "_built")
-
-    def __init__(self, build: Callable[[], Gone]) -> None:
-        self._build = build
-        self._built: list[Gone] = []
-
-    def built(self) -> Gone:
-        """Return the dict. Threads that build it at the same time all receive the first result."""
-        if not self._built:
-            self._built.append(self._build())
-        return self._built[0]
-
-    def __contains__(self, value: Any) -> bool:
-        return value in self.built()
-
-    def setdefault(self, value: Any, keys: dict[Key, int]) -> dict[Key, int]:
-        """Like `dict.setdefault`."""
-        return self.built().setdefault(value, keys)
+LAZY_KEYS: Final = 5000
+"""A change of so many keys always gets a place in `_gone_in_bulk`. Each place costs older snapshots a lookup."""
 
 
 class Index:
@@ -95,7 +77,7 @@ class Index:
         is_inverted: whether it has postings instead of buckets (:mod:`exdbsql.engine.mvcc.tables.inverted_index`).
         nulls_equal: whether NULL is a value like any other for uniqueness.
         bucket_of: `_buckets.get` for generated code. A store on disk replaces it.
-        _entries, _buckets, _sorted_part, _gone: see the module.
+        _entries, _buckets, _sorted_part, _gone, _gone_in_bulk: see the module.
     """
 
     __slots__ = (
@@ -103,6 +85,7 @@ class Index:
         "_buckets",
         "_entries",
         "_gone",
+        "_gone_in_bulk",
         "_sorted_part",
         "bucket_of",
         "columns",
@@ -165,7 +148,8 @@ class Index:
         self.where: str | None = None
         self.method = "btree"
         self.finds_all = True
-        self._gone: Gone | LazyGone = {}
+        self._gone: Gone = {}
+        self._gone_in_bulk: tuple[tuple[int, Callable[[], list[Gone]]], ...] = ()
         self.split = self._split()
         self.adopt(self.new_entries(is_ordered=True))
 
@@ -217,10 +201,13 @@ class Index:
         """Keys of the newest rows with this value."""
         return keys_of_bucket(self._buckets.get(value))
 
-    def _former_values(self) -> dict[Any, Any]:
-        """Return a dict whose keys include every removed value that an open snapshot may see."""
-        gone = self._gone
-        return gone.built() if isinstance(gone, LazyGone) else gone
+    def _former_values(self, snapshot: int) -> list[Gone]:
+        """Return dicts whose keys include every removed value that an open snapshot may see. At most one can grow."""
+        found = [gone] if (gone := self._gone) else []
+        for version, dicts in self._gone_in_bulk:
+            if version > snapshot:
+                found += dicts()
+        return found
 
     def is_null(self, value: Any) -> bool:
         """Whether a value holds a NULL, and so is equal to none."""
@@ -279,17 +266,25 @@ class Index:
 
     def note_all_gone(self, lost: Mapping[Key, Any], version: int) -> None:
         """Like `note_gone`, for the values of many keys. The caller must not change them afterwards."""
-        self._note_many(lambda: zip(lost.values(), lost, strict=True), version, is_lazy=True)
+        self._note_many(lost, lost.values, version)
 
-    def _note_many(self, pairs: Callable[[], Iterable[tuple[Any, Key]]], version: int, *, is_lazy: bool) -> None:
+    def _note_many(
+        self, keys: Collection[Key], values: Callable[[], Iterable[Any]], version: int, *, may_wait: bool = True
+    ) -> None:
         def recorded_in(gone: Gone) -> Gone:
-            for value, key in pairs():
+            for value, key in zip(values(), keys, strict=True):
                 if value is not OUTSIDE:
                     gone.setdefault(value, {})[key] = version
             return gone
 
-        is_lazy = is_lazy and not self._gone
-        self._gone = LazyGone(lambda: recorded_in({})) if is_lazy else recorded_in(self._former_values())
+        if may_wait and (len(keys) >= LAZY_KEYS or not self._gone_in_bulk):
+            self.note_lazily(lambda: recorded_in({}), version)
+        else:
+            recorded_in(self._gone)
+
+    def note_lazily(self, build: Callable[[], Gone], version: int) -> None:
+        """Keep the values that `version` removes. The first older snapshot that needs them calls `build`."""
+        self._gone_in_bulk += ((version, cache(lambda: [build()])),)
 
     def change_entries(
         self, entries: ColumnEntries | GroupedEntries, lost: Mapping[Key, Any], gained: Mapping[Key, Any]
@@ -332,9 +327,8 @@ class Index:
 
     def remove_many(self, keys: Collection[Key], former: Collection[Row], version: int) -> None:
         """Remove existing rows. The caller must not change the collections afterwards."""
-        value_of = self.value_of
-        is_lazy = not self.is_computed  # A reader must not evaluate expressions for the commit.
-        self._note_many(lambda: zip(map(value_of, former), keys, strict=True), version, is_lazy=is_lazy)
+        may_wait = not self.is_computed  # A reader must not evaluate expressions for the commit.
+        self._note_many(keys, partial(map, self.value_of, former), version, may_wait=may_wait)
         self._entries.remove_many(self.pairs(keys, former))
 
     def discard(self, rows: Mapping[Key, Row]) -> None:
@@ -349,9 +343,10 @@ class Index:
 
     def forget_gone(self, floor: int) -> None:
         """Forget what no snapshot from `floor` on needs. Readers rely on a `_gone` dict never shrinking."""
+        self._gone_in_bulk = tuple(one for one in self._gone_in_bulk if one[0] > floor)
         self._gone = {
             value: needed
-            for value, keys in self._former_values().items()
+            for value, keys in self._gone.items()
             if (needed := {key: version for key, version in keys.items() if version > floor})
         }
 

@@ -90,17 +90,17 @@ class InvertedIndex(ComputedIndex):
 
     def changed_keys(self, snapshot: int) -> Iterator[Key]:
         """Iterate over keys that include all whose entries were changed or removed after an open snapshot."""
-        gone = self._former_values()
-        for version in list(takewhile(snapshot.__lt__, chain.from_iterable(map(reversed, (gone,))))):  # atomic
-            yield from list(gone[version])
+        for gone in self._former_values(snapshot):
+            for version in list(takewhile(snapshot.__lt__, chain.from_iterable(map(reversed, (gone,))))):  # atomic
+                yield from list(gone[version])
 
     def note_gone(self, value: Any, key: Key, version: int) -> None:
         """Keep for older snapshots that `key` had another entry until `version`."""
-        note_changed(self._former_values(), (key,), version)
+        note_changed(self._gone, (key,), version)
 
     def note_all_gone(self, lost: Mapping[Key, Any], version: int) -> None:
         """Like `note_gone`, for many keys."""
-        note_changed(self._former_values(), lost, version)
+        note_changed(self._gone, lost, version)
 
     def replace(self, key: Key, before: Row | None, after: Row | None, version: int) -> None:
         """Like `Index.replace`."""
@@ -126,7 +126,7 @@ class InvertedIndex(ComputedIndex):
     def remove_many(self, keys: Collection[Key], former: Collection[Row], version: int) -> None:
         """Remove existing rows."""
         if keys:
-            note_changed(self._former_values(), keys, version)
+            note_changed(self._gone, keys, version)
             self._postings.remove_many(self.pairs(keys, former))
 
     def check(self, rows: Mapping[Key, Row]) -> None:

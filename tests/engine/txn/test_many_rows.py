@@ -84,7 +84,7 @@ def test_every_snapshot_stays_as_it_was(make_database: Make, table_rows: int, se
     for txn, _ in known:
         txn.rollback()
     assert not db.tables["t"].storage._chains
-    assert not any(index._gone for index in db.tables["t"].indexes.values())
+    assert not any(index._former_values(0) for index in db.tables["t"].indexes.values())
 
 
 @pytest.mark.memory_store
@@ -138,7 +138,7 @@ def test_an_index_made_later_knows_the_former_values_of_rows_that_changed_togeth
     before = db.begin()
     put(db, {key: (key, "other", key, 77) for key in range(20)})
     index = build_index(db.tables["t"], db.dictionary.indexes["t_tag"], db.dictionary)
-    assert sorted(index._former_values()["tag 3"]) == [3, 10, 17]
+    assert sorted(index._gone["tag 3"]) == [3, 10, 17]
     before.rollback()
 
 

@@ -215,7 +215,7 @@ class Overlays(RuleBasedStateMachine):
     @invariant()
     def version_memory_is_flat(self) -> None:
         assert not self.t.storage._chains
-        assert not any(index._gone for index in self.t.indexes.values())
+        assert not any(index._former_values(0) for index in self.t.indexes.values())
 
 
 Overlays.TestCase.settings = settings(max_examples=60, stateful_step_count=30, deadline=None)

@@ -92,7 +92,7 @@ def test_a_snapshot_stays_as_it_was(db: Database, write: Callable[..., None]) ->
     assert t.version_count()
     before.rollback()
     assert not t.version_count(), "version memory goes back to flat"
-    assert not any(index._gone for index in t.indexes.values())
+    assert not any(index._former_values(0) for index in t.indexes.values())
 
 
 def test_first_committer_wins(db: Database) -> None:

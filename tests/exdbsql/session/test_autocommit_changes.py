@@ -118,7 +118,7 @@ def test_open_snapshots_see_what_was(database: Database, connection: Connection)
         assert rows(reader, "id BETWEEN 5 AND 6") == [(5, 5, "n5", 0), (6, 6, "n6", 0)]
         assert database.engine.stats()["version_chains"]["t"] == 3
     assert database.engine.stats()["version_chains"]["t"] == 0
-    assert all(not index._gone for index in database.engine.tables["t"].indexes.values())
+    assert all(not index._former_values(0) for index in database.engine.tables["t"].indexes.values())
 
 
 def test_it_makes_a_conflict_for_others(database: Database, connection: Connection) -> None:

@@ -6,6 +6,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.mvcc.memory import apply_code, index_reads
+from exdbsql.engine.mvcc.tables import index
 from tests.executed_lines import lines_of
 from tests.sql_scripts import run_script
 
@@ -92,9 +93,32 @@ def test_a_recent_snapshot_ignores_the_versions_that_an_old_one_keeps(sessions):
     assert grown(cost(900), cost(3600)) == []
 
 
+def test_neither_a_commit_nor_a_newer_snapshot_pays_for_an_earlier_bulk_change(sessions, monkeypatch):
+    monkeypatch.setattr(index, "LAZY_KEYS", 100)
+
+    def cost(rows):
+        old, reader, writer, _ = sessions
+        fill(writer, rows)
+        run_script(old, BEGIN)
+        run_script(writer, "UPDATE t SET state = id; UPDATE t SET state = -id")
+        run_script(reader, BEGIN)
+        lines = lines_of(writer, "UPDATE t SET state = 0 WHERE id = 5").total()
+        lines += lines_of(reader, "SELECT id FROM t WHERE state = -5").total()
+        assert reader.execute("SELECT id FROM t WHERE state = -5").fetchall() == [(5,)]
+        assert len(old.execute("SELECT id FROM t WHERE state = 0").fetchall()) == rows
+        for con in old, reader:
+            con.execute("ROLLBACK")
+        return lines
+
+    cost(100)  # It fills the caches of compiled code.
+    assert cost(1000) + 3000 > cost(6000)
+
+
 @pytest.mark.sampled
+@pytest.mark.parametrize("lazy_keys", [1, index.LAZY_KEYS])
 @pytest.mark.parametrize("seed", range(3))
-def test_readers_of_several_ages_see_their_snapshots(sessions, monkeypatch, seed):
+def test_readers_of_several_ages_see_their_snapshots(sessions, monkeypatch, seed, lazy_keys):
+    monkeypatch.setattr(index, "LAZY_KEYS", lazy_keys)
     for module in (apply_code, index_reads):
         monkeypatch.setattr(module, "MANY_VERSIONS", 4)
     monkeypatch.setattr(index_reads, "_MANY_INVISIBLE", 2)
