@@ -10,6 +10,7 @@ from dataclasses import field
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.mvcc.base.derived_rows import Rows, without_keys
 from exdbsql.engine.mvcc.base.disposal import Disposal
+from exdbsql.engine.mvcc.base.gc_tuning import untrack_each
 from exdbsql.engine.mvcc.base.projection import Projection
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.places import borrowed_table
@@ -31,6 +32,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.decimal_context import in_own_context
+from exdbsql.schema.threads.preemption import yielding
 
 
 @lazy_dataclass()
@@ -106,6 +108,7 @@ class AlteredTable:
 
     def keep(self, rows: dict[Key, Row]) -> Rows:
         """Set `source` to converted rows, and return them."""
+        untrack_each(yielding(rows.values()))
         self.source, self._disposal = rows, Disposal(rows, self.origin.count())
         return rows
 

@@ -2,7 +2,8 @@
 
 A full collection stops all threads while it visits the imported modules and every entry of the large indexes. A thread
 of the server therefore runs the full collections, and freezes what has survived a slow one (`gc.freeze`). Later ones
-pass over it. A frozen cycle can become garbage, so one collection visits everything again after several freezes.
+pass over it. A frozen cycle can become garbage, so one collection visits everything again after several freezes. It waits
+for a quick collection, because slow ones mean that a large statement is still gathering its rows.
 """
 
 import gc
@@ -16,6 +17,7 @@ from exdbsql.schema.threads.switch_interval import switch_interval
 
 SLOW_S: Final = 0.03
 FREEZES_PER_THAW: Final = 4
+MOST_FREEZES: Final = 16
 PAUSE_PER_WORK: Final = 100
 POLL_S: Final = 0.25
 MANY_OBJECTS: Final = 10_000
@@ -29,7 +31,7 @@ class Collector:
     def __init__(self) -> None:
         self._threshold = gc.get_threshold()[2]
         self._collect_at = self._thaw_at = 0.0
-        self._freezes = 0
+        self._freezes, self._was_slow = 0, False
 
     def poll(self) -> float:
         """Collect after as many collections of the middle generation as Python would. Return the next pause."""
@@ -39,12 +41,13 @@ class Collector:
 
     def collect(self) -> None:
         """Collect what is not frozen, or everything if that is due."""
-        if self._freezes >= FREEZES_PER_THAW and monotonic() >= self._thaw_at:
+        if self._freezes >= (MOST_FREEZES if self._was_slow else FREEZES_PER_THAW) and monotonic() >= self._thaw_at:
             self.collect_all()
             return
         seconds = _timed_collection()
         self._collect_at = monotonic() + min(seconds, SLOW_S) * PAUSE_PER_WORK
-        if seconds >= SLOW_S:
+        self._was_slow = seconds >= SLOW_S
+        if self._was_slow:
             self._freezes += 1
             gc.freeze()
 

@@ -14,6 +14,7 @@ of the youngest generation.
 
 import gc
 from collections.abc import Collection
+from itertools import chain, islice
 from typing import Any, Final
 
 from exdbsql.schema.memory.gc_untracking import untrack, untrack_each
@@ -27,6 +28,8 @@ MANY: Final = 500
 """Where rows come into a table, fewer are looked at one by one: whoever made them may have left that to us. Of more the collector
 has met nearly all by itself, after each 700."""
 
+_SAMPLED_ROWS: Final = 8
+
 
 def untrack_rows(rows: Collection[Any]) -> None:
     """Untrack rows by the cheapest method for their number. The caller must hold no lock."""
@@ -35,3 +38,7 @@ def untrack_rows(rows: Collection[Any]) -> None:
         untrack_each(rows)
     elif gc.isenabled():
         gc.collect(0)
+        # The collector keeps a row with an untracked object. A new object is left to `Sharing`, with its row.
+        kept = list(filter(gc.is_tracked, islice(rows, 0, None, len(rows) // _SAMPLED_ROWS)))
+        if kept and not any(map(gc.is_tracked, chain(*kept))):
+            untrack_each(rows)

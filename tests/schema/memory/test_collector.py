@@ -26,7 +26,14 @@ with collector.short_collections():
     collector.collect_all()
     assert dead() is None
     dead = frozen_garbage()
+    for _ in range(collector.MOST_FREEZES):
+        assert dead() is not None
+        running.collect()
+    assert dead() is None
     for _ in range(collector.FREEZES_PER_THAW):
+        dead = frozen_garbage()
+    collector.SLOW_S = 3600
+    for _ in range(2):
         assert dead() is not None
         running.collect()
     assert dead() is None

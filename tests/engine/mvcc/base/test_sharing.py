@@ -114,6 +114,16 @@ def test_repeated_values_are_shared(way):
     assert not any(map(gc.is_tracked, [*stored, *documents, *(one[6] for one in stored)]))
 
 
+def test_uncommitted_updates_that_keep_their_objects_are_untracked():
+    database = written(rows())
+    store, transaction = database.table("t"), database.begin()
+    new = {key: (key, 0, *one[2:]) for key, one in list(store.rows_at().items())[-100:]}
+    gc.collect(1)
+    writing(transaction).update_many(store, new)
+    assert not any(map(gc.is_tracked, transaction.by_table[store].writes.values()))
+    transaction.rollback()
+
+
 EAST = timezone(timedelta(hours=1))
 EQUAL_VALUES = {
     "numeric": [Decimal(1), Decimal("1.0"), Decimal("1.00"), None],
