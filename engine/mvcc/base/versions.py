@@ -4,7 +4,7 @@ A table's dict holds only the newest row of each key. While older snapshots are 
 preimages, newest first. The link ``(version, preimage, older, depth)`` means that the row was `preimage` before
 `version`. None means that no row existed.
 
-Chains are immutable tuples that are replaced as a whole, so concurrent readers are safe. A bulk commit shares one link
+A stored chain never changes and is replaced as a whole, so concurrent readers are safe. A bulk commit shares one link
 between its keys. That link's preimage is a read-only dict of rows, which may contain extra keys. A missing key means
 that no row existed.
 

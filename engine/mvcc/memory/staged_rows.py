@@ -13,8 +13,8 @@ from typing import Any, Final
 from exdbsql.engine.disk.key_space import BATCH_KEYS
 from exdbsql.engine.mvcc.base.atomic import copy_of
 from exdbsql.engine.mvcc.base.disposal import Disposal
-from exdbsql.engine.mvcc.base.gc_tuning import untrack_each
-from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.base.gc_tuning import untrack, untrack_each
+from exdbsql.engine.mvcc.base.versions import Chain, Key, Row, longer
 from exdbsql.engine.mvcc.builds.build import FixedRows, Source
 from exdbsql.engine.mvcc.builds.journal import Journal
 from exdbsql.engine.mvcc.memory.index_build import IndexBuild
@@ -76,6 +76,8 @@ class StagedRows:
         self._journal: Journal | None = source.new_journal()
         self._changes = list(map(_IndexChange, indexes))
         self._old: dict[Key, Row | None] = {}  # has all written keys
+        self._link: Any = list(longer(None, 0, self._old))  # `apply` sets its version, before any reader can see it.
+        self._linked: dict[Key, Chain] = {}
         self._new: dict[Key, Row] = {}
         self._deleted: list[Key] = []
         self.growth = 0
@@ -111,6 +113,8 @@ class StagedRows:
             change.compare(old, batch)
         untrack_each(chain(batch, new.values()))
         self._old.update(old)
+        self._linked.update(dict.fromkeys(old, self._link))
+        untrack(self._linked)
         self._new.update(new)
         self._deleted += [key for key, row in old.items() if row is not None and key not in new]
         self.growth += size_of(new.values()) - size_of([row for row in old.values() if row is not None])
@@ -176,7 +180,8 @@ class StagedRows:
         table._journals.note(self._old)
         forget(store, version)
         store._has_gone = True
-        store._lengthen_chains(version, self._old, self._old)
+        self._link[0] = version
+        store._add_link(self._link, self._linked)
         store._spent.append((version, list(map(Disposal, (self._old, *(one.lost for one in changes.values()))))))
         for index, change in changes.items():
             if change.lost and not index.is_primary:

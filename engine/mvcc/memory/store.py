@@ -14,7 +14,6 @@ from exdbsql.engine.mvcc.base.growth import LARGE_KEYS, Staggering
 from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
 from exdbsql.engine.mvcc.base.versions import (
     ROWS,
-    THIN_AT_DEPTH,
     Chain,
     Key,
     Preimage,
@@ -43,7 +42,6 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error, InternalError
 from exdbsql.schema.memory.allocator import release_when_quiet
 
-_LINK_DEPTH: Final = 1
 _SAMPLED_ROWS: Final = 8
 
 
@@ -239,24 +237,27 @@ class MemoryStore(MemoryRows):
         return inserted
 
     def _lengthen_chains(self, version: int, keys: Mapping[Key, object], preimage: Preimage) -> None:
-        """Store a preimage of many keys: those that share a chain, or have none, go on to share one."""
-        link: Chain = (version, preimage, None, _LINK_DEPTH)
-        if not self._chains:
-            self._chains = dict.fromkeys(keys, link)
-            return
-        linked = dict.fromkeys(keys, link)
-        if not self._chains.keys().isdisjoint(keys.keys()):
-            made: dict[int, Chain] = {}
-            last, new, is_deep = None, link, False
-            chained = keys if len(keys) <= len(self._chains) else list(filter(keys.__contains__, self._chains))
-            for key, chain in zip(chained, map(self._chains.get, chained), strict=True):
-                if chain is not last:
-                    last, new = chain, made.setdefault(id(chain), longer(chain, version, preimage))
-                    is_deep = new[3] >= THIN_AT_DEPTH and wants_thinning(new)
-                linked[key] = new
-                if is_deep:
-                    self._deep.append(key)
-        self._chains.update(linked)
+        """Store a preimage of many keys."""
+        link = longer(None, version, preimage)
+        self._add_link(link, dict.fromkeys(keys, link))
+
+    def _add_link(self, link: Chain, linked: dict[Key, Chain]) -> None:
+        """Put a link in front of the chains of some keys. The caller gives up `linked`, which has it for each key.
+
+        Keys that share a chain go on to share one. The time grows with the smaller of `linked` and `_chains`.
+        """
+        chains, made = self._chains, dict[int, Chain]()
+        smaller, larger = (chains, linked) if len(chains) < len(linked) else (linked, chains)
+        last, new, is_deep = None, link, False
+        for key in filter(larger.__contains__, smaller):
+            if (chain := chains[key]) is not last:
+                last, new = chain, made.setdefault(id(chain), longer(chain, link[0], link[1]))
+                is_deep = wants_thinning(new)
+            smaller[key] = new
+            if is_deep:
+                self._deep.append(key)
+        larger.update(smaller)
+        self._chains = larger
 
     # New definitions
 

@@ -242,7 +242,7 @@ def test_staged_entries_follow_other_commits(sessions, commit, index):
 @in_memory
 @pytest.mark.parametrize(
     ("owner", "step"),
-    [(MemoryStore, "_lengthen_chains"), (Index, "note_all_gone"), (MemoryStore, "note_growth")],
+    [(MemoryStore, "_add_link"), (Index, "note_all_gone"), (MemoryStore, "note_growth")],
 )
 def test_an_interrupted_commit_in_memory_is_completed(sessions, commit, monkeypatch, owner, step):
     def interrupt():
