@@ -20,6 +20,8 @@ from typing import Any, Final, cast
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.table_build import Conversion
+from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex
+from exdbsql.engine.mvcc.tables.entries_build import EntriesBuild
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error
@@ -162,6 +164,8 @@ class Builder:
         )
         self.built[index] = build
         build.hand_over(index)
+        if self.is_final and cast(EntriesBuild, build).has_conflicts:  # The index of a rehearsal may never commit.
+            cast(ComputedIndex, index).warn_of_conflicts()
 
     def _finished(self, make: Callable[[], Build], recipe: object, subject: str) -> Build:
         """Return the finished result of `make`, or an equivalent build. `make` runs while no table can move."""

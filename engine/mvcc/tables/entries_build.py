@@ -18,7 +18,7 @@ class EntriesBuild(Build):
         duplicate: returns the error for a value that several rows have in a unique index, or for a pair of values
             that an EXCLUDE constraint forbids. None accepts them.
         may_fail: whether an expression that fails for a row is an error. Otherwise the row stays outside.
-            A functional index then also accepts duplicates.
+            A functional index then also accepts duplicates, and the build sets `has_conflicts`.
     """
 
     def __init__(
@@ -28,6 +28,7 @@ class EntriesBuild(Build):
         self._index = index
         self._duplicate = duplicate
         self._may_fail = may_fail
+        self.has_conflicts = False
 
     def continues_as(self, fresh: Build) -> bool:
         """A build that has verified its rows can stand for one that need not."""
@@ -50,4 +51,4 @@ class EntriesBuild(Build):
             return
         if self._may_fail or not (isinstance(index, ComputedIndex) and index.is_functional):
             raise self._duplicate(value)
-        index.warn_of_conflicts()
+        self.has_conflicts = True

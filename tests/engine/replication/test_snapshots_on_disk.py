@@ -107,6 +107,17 @@ def test_staged_rows_that_do_not_fit_an_index_are_kept_and_reported(nodes, ddl, 
     assert table.indexes["i"].is_usable is bool(divisor)
 
 
+@pytest.mark.parametrize("storage", ["memory", "disk"])
+def test_conflicting_keys_are_logged_once(nodes, caplog, storage):
+    sender, receiver, _ = nodes
+    sender(f"CREATE TABLE t (id int PRIMARY KEY) WITH (storage = {storage}); CREATE UNIQUE INDEX i ON t (abs(id))")
+    with sender.engine.commit_lock:
+        sender.engine.publish([(sender.engine.table("t"), {1: (1,), -1: (-1,)})], 0)
+    caplog.clear()
+    receiver.receive(sender)
+    assert caplog.text.count('index "i" of table "t": some rows have conflicting keys') == 1
+
+
 def test_a_repeated_chunk_does_not_hide_a_missing_one(nodes):
     sender, receiver, _ = nodes
     sender(FILL.format(1000, 10))
