@@ -199,8 +199,9 @@ class _Preparation:
                 finish_conversion(database, store)
             self._spilled = {store: writes for store, writes in changes.items() if type(writes) is SpilledWrites}
             self._staged_for, self._attempts = self._state(), self._attempts - 1
-            if database.in_cluster and are_few(self._spilled.values()):
-                for writes in self._spilled.values():
+            certified = [writes for store, writes in self._spilled.items() if store.kind is REPLICATED]
+            if database.in_cluster and are_few(certified):
+                for writes in certified:
                     writes.list_keys()
             targets = [
                 Target(one, writes, dict.fromkeys((*one.secondary_indexes(), *tables.indexes.get(one, {}).values())))

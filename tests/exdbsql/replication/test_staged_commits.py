@@ -16,6 +16,7 @@ from exdbsql.cluster.replica.replica import ReplicaConfig
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.durability import checkpoints
 from exdbsql.engine.mvcc.memory.staged_rows import StagedRows
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.staged_batch import StagedBatch
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.placement import Placement
@@ -105,6 +106,19 @@ def test_ddl_and_several_tables_commit_as_one(made, monkeypatch, listed):
         con.execute(text)
     assert everywhere(made, "SELECT count(*), max(id) FROM t") == (ROWS - 10, -11)
     assert stage_counts(made) == {0}
+
+
+def test_only_the_keys_that_certification_needs_are_listed(made, monkeypatch):
+    monkeypatch.setattr("exdbsql.engine.mvcc.spill.spilled_writes.LISTED_KEYS", 500)
+    con, listed, list_keys = made.connect(0), [], SpilledWrites.list_keys
+    monkeypatch.setattr(SpilledWrites, "list_keys", lambda writes: listed.append(len(writes)) or list_keys(writes))
+    for number, kind in enumerate(("LOCAL", "DISTRIBUTED", "TEMPORARY")):
+        con.execute(f"CREATE {kind} TABLE own{number} (id int PRIMARY KEY, name text)")
+        for text in ("BEGIN", f"INSERT INTO own{number} {SERIES} LIMIT 400", f"{LOAD} LIMIT 300 OFFSET {300 * number}"):
+            con.execute(text)
+        con.execute("COMMIT")
+        assert listed == [300] * 3, kind
+        listed.clear()
 
 
 @pytest.mark.rocksdb
