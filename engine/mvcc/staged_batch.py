@@ -20,7 +20,7 @@ from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
 from exdbsql.engine.disk.masked_space import MaskedSpace
 from exdbsql.engine.disk.rocks import BATCH_BYTES
 from exdbsql.engine.disk.sorted_files import SortedFiles
-from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.disk.builds import DiskIndexBuild
 from exdbsql.engine.mvcc.disk.contents import Contents
@@ -32,7 +32,7 @@ from exdbsql.engine.mvcc.spill.memory_spaces import MEMORY
 from exdbsql.engine.mvcc.spill.spilled_entries import SpilledEntries
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.index import Index
-from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS, Writes
+from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS, NEWEST, Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error
 from exdbsql.schema.threads.steps import Steps
@@ -65,6 +65,7 @@ def stage(targets: Sequence[Target], built: Mapping[Index, Build]) -> Steps[None
             spaces = {one: space for one in indexes if (space := new.get(one) or store._contents.spaces.get(one))}
             batch = _fitting(writes, StagedBatch(store._contents, spaces))
             yield from batch.compare(store, writes)
+            yield from batch.read_for_journals(table, writes)
             batches[batch], writes.staged = writes, batch
     is_large = sum(map(len, batches.values())) > FEW_ROWS or sum(one.size for one in batches.values()) > BATCH_BYTES
     if is_large and _files_of(batches) is None:
@@ -213,6 +214,7 @@ class StagedBatch:
         self.files: tuple[SortedFiles | None, int] = None, 0
         self._updated = self._deleted = self._freed_bytes = 0
         self._is_compared = False
+        self._replaced: dict[Key, Row | None] = {}
 
     def covers(self, other: "StagedBatch") -> bool:
         """Whether it can stand for another batch of the same writes."""
@@ -245,6 +247,19 @@ class StagedBatch:
                 entries.write_difference(old, new)
         return len(datas)
 
+    def read_for_journals(self, table: StoredTable, writes: SpilledWrites) -> Steps[None]:
+        """Read the replaced rows if a build follows the table. Otherwise the commit would do so under its lock."""
+        if table._journals and self._is_journaled(writes) and not self._replaced:
+            replaced: dict[Key, Row | None] = {}
+            for keys in writes.batches():
+                replaced.update(zip(keys, table.get_many(keys, NEWEST), strict=True))
+                yield 0
+            self._replaced = replaced
+
+    def _is_journaled(self, writes: SpilledWrites) -> bool:
+        """Builds can follow a commit of medium size. After a larger one they start again."""
+        return len(writes) <= LISTED_KEYS and self._freed_bytes + writes.size <= _JOURNALED_BYTES
+
     def changes(self, number: int, writes: SpilledWrites) -> Iterator[_Pairs]:
         """Yield the changes to one of the `targets` in the order of their keys."""
         if (entries := self._entries.get(number)) is None:
@@ -274,16 +289,14 @@ class StagedBatch:
 
     def open_generation(self, store: DiskStore, ended: Contents, version: int, writes: SpilledWrites) -> "StagedBatch":
         """Give the table the generation that will take the changes, and return this batch. The call may be repeated."""
-        # Builds can follow a commit of medium size. After a larger one they start again.
-        is_journaled = len(writes) <= LISTED_KEYS and self._freed_bytes + writes.size <= _JOURNALED_BYTES
         if store._contents is ended:
             self._count(store.table, contents := ended.fork(), writes)
-            if is_journaled:
-                store.table._journals.note(writes)
+            if self._is_journaled(writes):
+                store.table._journals.note(self._replaced or writes, self._replaced)
                 contents.lineage = ended.lineage
             store._begin_generation(version, contents, writes)
         store.attach()
-        if is_journaled:
+        if self._is_journaled(writes):
             store.table._journals.redirect(ended, store._contents)
         for index in store.table.secondary_indexes():
             self._entries[ended.space_of(index).number].report_failure(index)

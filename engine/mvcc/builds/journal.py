@@ -1,7 +1,7 @@
 """Records which rows change while a build (:mod:`exdbsql.engine.builds`) reads a table."""
 
 import weakref
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -57,12 +57,12 @@ class Journals:
             if (journal := reference()) is not None and journal.rows is old:
                 journal.rows = new
 
-    def note(self, keys: Iterable[Key]) -> None:
-        """Record keys before their rows change. `keys` must be iterable repeatedly."""
+    def note(self, keys: Iterable[Key], known: Mapping[Key, Row | None] | None = None) -> None:
+        """Record keys before their rows change. `keys` must be iterable repeatedly. `known` has all their rows."""
         for reference in self._references:
             journal = reference()
             if journal is not None:
-                former, rows = journal.former, journal.rows
+                former, rows = journal.former, known or journal.rows
                 for key in keys:
                     if key not in former:
                         former[key] = rows.get(key)

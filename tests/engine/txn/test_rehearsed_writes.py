@@ -16,6 +16,7 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.placement import settings
 from exdbsql.engine.txn.foreign_keys import Reference
+from exdbsql.engine.txn.large.publication import spill_for_commit
 
 pytestmark = pytest.mark.rocksdb
 
@@ -254,6 +255,36 @@ def test_an_interrupted_commit_in_memory_is_completed(sessions, commit, monkeypa
     with pytest.raises(KeyboardInterrupt):
         commit(f"{RENAME}; {PURGE}")
     assert [one.execute(query).fetchone() for one in (con, reader)] == [(20, None), (120, 7)]
+
+
+@pytest.mark.parametrize("sessions", ["memory"], indirect=True)
+@pytest.mark.parametrize(("kind", "is_staged"), [("LOCAL", False), ("DISTRIBUTED", True)])
+def test_dots_count_towards_staging(sessions, kind, is_staged):
+    con = sessions[0]
+    run(con, f"CREATE {kind} TABLE t (id int PRIMARY KEY); BEGIN; INSERT INTO t SELECT generate_series(1, 30)")
+    spill_for_commit(transaction := con.session.block.transaction)
+    assert transaction.has_spilled == is_staged
+
+
+@on_disk
+@pytest.mark.parametrize("is_early", [True, False])
+def test_a_build_gets_the_replaced_rows(sessions, commit, monkeypatch, is_early):
+    """If the build begins before the staging, the commit reads no row for it."""
+    table, journals, stage = sessions[0].session.engine.table("p"), [], rehearsal.stage
+    before = dict(table.rows_at())
+
+    def beside_a_build(*arguments):
+        if not is_early:
+            yield from stage(*arguments)
+        journals.append(table.new_journal())
+        if is_early:
+            sessions[1].execute("UPDATE p SET n = 0 WHERE id = 110")
+            yield from stage(*arguments)
+
+    monkeypatch.setattr(rehearsal, "stage", beside_a_build)
+    passes = commit(f"{RENAME}; DELETE FROM p WHERE id = 120; INSERT INTO p VALUES (0)")
+    assert journals[0].take() == {key: before.get(key) for key in (*range(101), 120, *[110] * is_early)}
+    assert (passes == 0) == is_early
 
 
 def test_the_only_session_stages_nothing_for_a_table_in_memory(tmp_path, monkeypatch):
