@@ -28,7 +28,7 @@ from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.special_numbers import ordered_float, special
 
-_ZERO: Final = Decimal(0)
+NO_SUM: Final = Decimal(0)
 BATCH_ROWS: Final = 2**17
 _ROWS_PER_GROUP: Final = 32
 
@@ -65,7 +65,7 @@ def sum_numeric(values: Sequence[int | Decimal]) -> Decimal | None:
 
 def sum_of_group(values: Sequence[int | Decimal]) -> Decimal:
     """Exact sum of some bigint or numeric values, in the context of a statement's function."""
-    return exact_sum(sum(values, _ZERO))
+    return exact_sum(sum(values, NO_SUM))
 
 
 def exact_sum(total: int | Decimal) -> Decimal:
@@ -75,9 +75,9 @@ def exact_sum(total: int | Decimal) -> Decimal:
 
 def _exact_sum(values: Sequence[int | Decimal]) -> Decimal:
     if getcontext().prec == NUMERIC_CONTEXT.prec:  # that of the statement's function, most often
-        return exact_sum(sum(values, _ZERO))
+        return exact_sum(sum(values, NO_SUM))
     with localcontext(NUMERIC_CONTEXT):
-        return exact_sum(sum(values, _ZERO))
+        return exact_sum(sum(values, NO_SUM))
 
 
 def sum_float(values: Sequence[float], start: float = -0.0) -> float | None:
@@ -169,7 +169,7 @@ def sorted_distinct(values: Sequence[Any], reverse: bool = False, nulls_first: b
 def variance_numeric(values: Sequence[Any], population: bool = False, root: bool = False) -> Decimal | None:
     """Variance of exact numbers, or its square root."""
     with localcontext(WIDE_CONTEXT):
-        total, squares = sum(values, _ZERO), sum(map(mul, yielding(values), values), _ZERO)
+        total, squares = sum(values, NO_SUM), sum(map(mul, yielding(values), values), NO_SUM)
     return variance_of_sums(len(values), total, squares, population=population, root=root)
 
 
@@ -189,27 +189,3 @@ def stddev_float(values: Sequence[float], population: bool = False) -> float | N
     """Standard deviation of floats."""
     variance = variance_float(values, population)
     return None if variance is None else ordered_float(math.sqrt(variance))
-
-
-NAMES: Final[dict[str, object]] = {
-    f.__name__: f
-    for f in (
-        *(
-            sum_interval,
-            avg_interval,
-            sum_bigint,
-            sum_numeric,
-            sum_of_group,
-            exact_sum,
-            sum_float,
-            avg_numeric,
-            avg_float,
-            min_value,
-            max_value,
-            bool_and,
-            bool_or,
-        ),
-        *(sorted_distinct, string_agg, variance_numeric, stddev_numeric, variance_float, stddev_float),
-    )
-}
-NAMES["NO_SUM"] = _ZERO

@@ -351,29 +351,3 @@ def _positive(x: float) -> float:
         what = "zero" if x == 0 else "a negative number"
         raise DataError(f"cannot take logarithm of {what}", sqlstate="2201E")
     return x
-
-
-NAMES: Final[dict[str, object]] = {
-    f.__name__: f
-    for f in (
-        *(out_of_range, check_float, int_divide, int_modulo, float_divide, numeric, numeric_divide, numeric_modulo),
-        *(numeric_round, numeric_truncate, numeric_floor, numeric_ceil, float_floor, float_ceil, float_truncate),
-        *(
-            float_round,
-            float_to_int,
-            numeric_to_int,
-            float_to_numeric,
-            real_to_numeric,
-            numeric_to_float,
-            numeric_sign,
-            float_sign,
-            float_to_real,
-            sign,
-            square_root,
-            numeric_square_root,
-            power,
-        ),
-        *(exponential, logarithm, logarithm10),
-    )
-}
-NAMES.update({"Decimal": Decimal, "math": math, "NUMERIC_CONTEXT": NUMERIC_CONTEXT, "localcontext": localcontext})

@@ -208,12 +208,3 @@ def make_date(year: int, month: int, day: int) -> datetime.date:
         return datetime.date(year, month, day)
     except ValueError:
         raise DataError(f"date field value out of range: {year}-{month}-{day}", sqlstate="22008") from None
-
-
-NAMES: Final[dict[str, object]] = {
-    f.__name__: f
-    for f in (
-        *(now, date_to_timestamptz, with_zone, without_zone, date_plus_days, date_part),
-        *(date_trunc, make_date, local_date, time_part, float_date_part),
-    )
-} | {"date_to_timestamp": midnight}

@@ -49,6 +49,3 @@ def hash_sum(rows: Iterable[Sequence[Any]]) -> int:
 def digest_text(total: int, count: int) -> str:
     """The digest of `count` rows with this sum of hashes."""
     return f"{total % (1 << _BITS):032x}-{count}"
-
-
-NAMES: dict[str, Any] = {"table_digest": table_digest}

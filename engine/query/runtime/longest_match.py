@@ -7,7 +7,6 @@ the parse tree of `re` with the set of reachable positions, which avoids backtra
 Two differences remain: ``{1,1}`` does not force greediness, and groups inside a repetition capture as in `re`.
 """
 
-import re
 from collections.abc import Callable
 from re import _compiler, _parser  # type: ignore[attr-defined]  # they are not documented
 from typing import Any, Final
@@ -174,8 +173,3 @@ class EndFinder:
             return reached
 
         return go
-
-
-def end_finder(tree: Tree, flags: int) -> EndFinder | None:
-    """What finds the ends of matches; None where the first end that `re` finds is the right one."""
-    return None if is_first_the_right_one(tree) else EndFinder(tree, flags & ~re.DEBUG)

@@ -178,12 +178,3 @@ def _candidates(rows: Sequence[Any], count: int, key: Key) -> Sequence[Any]:
     if descending:
         return [rows[i] for i in found if column[i] >= bound]
     return [rows[i] for i in found if column[i] <= bound]
-
-
-NAMES: Final[dict[str, object]] = {
-    "sorted_in_runs": sorted_in_runs,
-    "sorted_rows": sorted_rows,
-    "first_rows": first_rows,
-    "first_of_presorted": first_of_presorted,
-    "TopRows": TopRows,
-}

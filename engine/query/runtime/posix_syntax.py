@@ -190,7 +190,8 @@ class PatternReader:
         if character == "\\":
             return self._escape(in_bracket=True)
         if character == "[" and self._pattern[self._at + 1 : self._at + 2] in (".", "="):
-            raise _not_supported(self._pattern[self._at : self._at + 2], self._pattern)
+            construct = self._pattern[self._at : self._at + 2]
+            raise NotSupportedError(f"{construct} in the regular expression {self._pattern!r} is not supported")
         named = _CLASS.match(self._pattern, self._at)
         if named is None:
             return self._taken(1, f"\\{character}" if character in _SET_CHARACTERS else character)
@@ -209,7 +210,3 @@ def _ranges_beyond_ascii(name: str) -> str:
     characters = map(chr, range(0x80, _LAST_CLASSIFIED + 1))
     runs = ("".join(run) for is_member, run in groupby(characters, _BEYOND_ASCII[name]) if is_member)
     return "".join(f"{run[0]}-{run[-1]}" for run in runs)
-
-
-def _not_supported(construct: str, pattern: str) -> NotSupportedError:
-    return NotSupportedError(f"{construct} in the regular expression {pattern!r} is not supported")

@@ -208,6 +208,3 @@ def row_keys(lists: Sequence[Iterable[Part]], places: Sequence[tuple[int, int]])
     """The distinct keys from one row of each list. `places` has the list and the field for each key part."""
     keys = dict.fromkeys(tuple([rows[number][field] for number, field in places]) for rows in yielding(product(*lists)))
     return list(keys) if len(places) > 1 else [key[0] for key in keys]
-
-
-NAMES: Final[dict[str, object]] = {"ranges": ranges, "product": product}

@@ -16,10 +16,10 @@ from contextlib import suppress
 from functools import cached_property
 from itertools import islice
 from time import thread_time
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Final, TypeAlias
 
 from exdbsql.engine.query.runtime.backtracking import Translator, parsed, plain_length, unrolled_size
-from exdbsql.engine.query.runtime.longest_match import EndFinder, end_finder
+from exdbsql.engine.query.runtime.longest_match import EndFinder, is_first_the_right_one
 from exdbsql.engine.query.runtime.posix_syntax import in_python, without_prefix
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError
@@ -80,7 +80,8 @@ class Expression:
 
     @cached_property
     def _ends(self) -> EndFinder | None:
-        return end_finder(parsed(self._source, self._flags), self._flags)
+        tree = parsed(self._source, self._flags)
+        return None if is_first_the_right_one(tree) else EndFinder(tree, self._flags & ~re.DEBUG)
 
     def is_found_in(self, text: str) -> bool:
         """Whether there is a match."""
@@ -264,6 +265,3 @@ def regexp_like(text: str, pattern: str) -> bool:
 def regexp_ilike(text: str, pattern: str) -> bool:
     """``text ~* pattern``."""
     return _translated(pattern, re.DOTALL | re.IGNORECASE).is_found_in(text)
-
-
-NAMES: Final[dict[str, Any]] = {f.__name__: f for f in (regexp_like, regexp_ilike)}

@@ -3,7 +3,7 @@
 import sys
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
-from itertools import compress, islice, takewhile
+from itertools import islice, takewhile
 from operator import itemgetter
 from typing import Any, Final, NoReturn
 
@@ -231,29 +231,3 @@ def full_join(
             out.append((row, nulls[1]))
     out += [(nulls[0], row) for i, row in enumerate(right) if not matched[i]]
     return out
-
-
-NAMES: Final[dict[str, object]] = {
-    f.__name__: f
-    for f in (
-        *(
-            scalar,
-            scalar_row,
-            row_in,
-            ValueSet,
-            RowSet,
-            array_values,
-            tried,
-            quantified,
-            intersect,
-            except_,
-            distinct_on,
-            limit_count,
-            first_with_ties,
-            null_violation,
-        ),
-        *(check_violation, full_join, compress, islice, itemgetter, defaultdict, Counter),
-    )
-}
-NAMES["EMPTY"] = EMPTY
-NAMES["NO_VALUE"] = frozenset((None,))

@@ -340,24 +340,3 @@ def least(*values: Any) -> Any:
     """The smallest that is not NULL."""
     present = [v for v in values if v is not None]
     return min(present) if present else None
-
-
-NAMES: Final[dict[str, object]] = {
-    f.__name__: f
-    for f in (
-        *(
-            like,
-            ilike,
-            like_matcher,
-            lower_case,
-            upper_case,
-            check_escape,
-            substring,
-            text_part,
-            left_part,
-            right_part,
-        ),
-        *(pad_left, pad_right, repeat, replace, split_part, initcap, translate, ascii_code, character, md5_hex),
-        *(concatenated, trimmed, concat, concat_ws, overlay, greatest, least),
-    )
-}

@@ -28,6 +28,7 @@ from exdbsql.engine.query.runtime.window_frames import Frames, places_of
 from exdbsql.engine.query.runtime.window_ranges import (
     OVER_RANGES,
     SKIPPED,
+    SPREADS,
     all_finite,
     counts_of,
     larger,
@@ -95,24 +96,12 @@ def running(mine: Sequence[Any], aggregation: Aggregation) -> list[Any] | None:
     return [found[n - 1] if n else none for n in islice(counts, 1, None)]
 
 
-def _running_counts(mine: Sequence[Any]) -> list[Any]:
-    return list(range(1, len(mine) + 1))
-
-
-def _running_bigints(mine: Sequence[int]) -> list[Any]:
-    return _in_range(list(accumulate(mine)))
-
-
 def _in_range(sums: list[Any]) -> list[Any]:
     limit = INT_LIMITS["bigint"]
     found = [s for s in sums if s is not None] if None in sums else sums
     if found and not (-limit - 1 <= min(found) and max(found) <= limit):
         out_of_range("bigint")
     return sums
-
-
-def _running_floats(mine: Sequence[float]) -> list[Any]:
-    return checked_floats(list(accumulate(mine)), mine)
 
 
 def checked_floats(sums: list[Any], mine: Sequence[float]) -> list[Any]:
@@ -137,26 +126,15 @@ def _running_numeric_means(mine: Sequence[Any]) -> list[Any]:
         return list(map(numeric_divide, accumulate(yielding(mine)), count(1)))
 
 
-def _running_variances(*, root: bool, population: bool) -> Callable[[Sequence[Any]], list[Any]]:
-    """Variances of exact numbers, or their roots, from sums that grow."""
-
-    def made(mine: Sequence[Any]) -> list[Any]:
+def _running_variances(mine: Sequence[Any], *, root: bool, population: bool, exact: bool) -> list[Any]:
+    """Variances or their roots. Exact numbers use growing sums, and floats Youngs and Cramer's method, as in PostgreSQL."""
+    if exact:
         with localcontext(WIDE_CONTEXT):
             totals, squares = accumulate(mine, initial=_ZERO), accumulate(map(mul, yielding(mine), mine), initial=_ZERO)
             return list(map(partial(variance_of_sums, population=population, root=root), count(), totals, squares))[1:]
-
-    return made
-
-
-def _running_float_variances(*, root: bool, population: bool) -> Callable[[Sequence[Any]], list[Any]]:
-    """The same of floats, by Youngs and Cramer's method, as PostgreSQL has it."""
-
-    def made(mine: Sequence[float]) -> list[Any]:
-        spreads = enumerate(running_spreads(mine), 1 if population else 0)
-        variances = [spread / divisor if divisor else None for divisor, spread in yielding(spreads)]
-        return [variance and ordered_float(sqrt(variance)) for variance in variances] if root else variances
-
-    return made
+    spreads = enumerate(running_spreads(mine), 1 if population else 0)
+    variances = [spread / divisor if divisor else None for divisor, spread in yielding(spreads)]
+    return [variance and ordered_float(sqrt(variance)) for variance in variances] if root else variances
 
 
 # a fixed number of rows around the current one
@@ -264,9 +242,9 @@ def ends_repeated(results: Sequence[Any], groups: Sequence[int]) -> list[Any]:
 
 _ZERO: Final = Decimal(0)
 _RUNNING: Final[dict[str, Callable[[Sequence[Any]], list[Any]]]] = {
-    "count": _running_counts,
-    "sum_bigint": _running_bigints,
-    "sum_float": _running_floats,
+    "count": lambda mine: list(range(1, len(mine) + 1)),
+    "sum_bigint": lambda mine: _in_range(list(accumulate(mine))),
+    "sum_float": lambda mine: checked_floats(list(accumulate(mine)), mine),
     "sum_real": lambda mine: checked_floats(running_reals(mine), mine),
     "sum_numeric": _running_numerics,
     "avg_float": _running_means,
@@ -275,12 +253,7 @@ _RUNNING: Final[dict[str, Callable[[Sequence[Any]], list[Any]]]] = {
     "max_value": lambda mine: list(accumulate(mine, larger)),
     "bool_and": lambda mine: list(accumulate(mine, min)),
     "bool_or": lambda mine: list(accumulate(mine, max)),
-    **{
-        f"{name}_{kind}{suffix}": make(root=name == "stddev", population=bool(suffix))
-        for name in ("variance", "stddev")
-        for kind, make in (("numeric", _running_variances), ("float", _running_float_variances))
-        for suffix in ("", "_population")
-    },
+    **{name: partial(_running_variances, **options) for name, options in SPREADS.items()},
 }
 _SLIDING: Final[dict[str, Callable[[list[Iterator[Any]], int], list[Any]]]] = {
     "count": lambda shifted, width: [width for _ in shifted[0]],

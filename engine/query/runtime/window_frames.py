@@ -1,6 +1,7 @@
 """Computes window frames as half-open ranges of positions in a partition, with a gap for EXCLUDE.
 
-Each bound either advances monotonically or is found by binary search.
+Each bound either advances monotonically or is found by binary search. `groups` has the start of each peer group,
+followed by the length of the partition.
 """
 
 from __future__ import annotations
@@ -57,24 +58,6 @@ WHOLE: Final = WindowFrame("range", None, None)
 
 RUNNING: Final = WindowFrame("range", None, 0)
 """The frame where nothing is said and there is an order."""
-
-
-def frames_of(frame: WindowFrame, groups: Sequence[int], values: Sequence[Any], key: tuple[bool, bool]) -> Frames:
-    """The frames of a partition.
-
-    Args:
-        frame: the frame clause.
-        groups: where groups of equal rows begin, and the length of the partition at the end.
-        values: those of the only sort key, in order, where the distances are between values.
-        key: whether that key is descending, and whether its NULLs come first.
-    """
-    if frame.has_values:
-        frames = range_frames(values, groups, frame.start, frame.end, *key)
-    elif frame.mode == "rows":
-        frames = rows_frames(groups[-1], frame.start, frame.end)
-    else:
-        frames = groups_frames(groups, frame.start, frame.end)
-    return frames if frame.exclude == "no others" else with_holes(frames, groups, frame.exclude)
 
 
 def offset_of(value: Any, which: str) -> Any:

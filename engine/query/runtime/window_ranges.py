@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from decimal import Decimal, localcontext
 from fractions import Fraction
+from functools import partial
 from itertools import accumulate
 from math import inf, isfinite
 from operator import add
@@ -100,23 +101,20 @@ def _count_reader(mine: Sequence[Any]) -> Reader:
     return lambda ranges: int(_difference(counts, ranges))
 
 
-def _sum_reader(kind: str) -> Callable[[Sequence[Any]], Reader]:
-    def make(mine: Sequence[Any]) -> Reader:
-        counts = counts_of(mine)
+def _sum_reader(kind: str, mine: Sequence[Any]) -> Reader:
+    counts = counts_of(mine)
+    with localcontext(NUMERIC_CONTEXT):
+        sums = prefix_sums(mine, 0 if kind == "sum_bigint" else Decimal(0))
+
+    def read(ranges: list[tuple[int, int]]) -> Any:
+        count = _difference(counts, ranges)
+        if not count:
+            return None
         with localcontext(NUMERIC_CONTEXT):
-            sums = prefix_sums(mine, 0 if kind == "sum_bigint" else Decimal(0))
+            total = _difference(sums, ranges)
+            return _finished(kind, total, count)
 
-        def read(ranges: list[tuple[int, int]]) -> Any:
-            count = _difference(counts, ranges)
-            if not count:
-                return None
-            with localcontext(NUMERIC_CONTEXT):
-                total = _difference(sums, ranges)
-                return _finished(kind, total, count)
-
-        return read
-
-    return make
+    return read
 
 
 def _finished(kind: str, total: Any, count: int) -> Any:
@@ -127,67 +125,57 @@ def _finished(kind: str, total: Any, count: int) -> Any:
     return total
 
 
-def _tree_reader(
-    combine: Callable[[Any, Any], Any], finish: Callable[[Any, int], Any]
-) -> Callable[[Sequence[Any]], Reader]:
+def _tree_reader(combine: Callable[[Any, Any], Any], finish: Callable[[Any, int], Any], mine: Sequence[Any]) -> Reader:
     """Any range by partial results of the ranges of a binary tree."""
+    counts = counts_of(mine)
+    size = len(mine)
+    tree: list[Any] = [None] * size + [None if v is SKIPPED else v for v in mine]
 
-    def make(mine: Sequence[Any]) -> Reader:
-        counts = counts_of(mine)
-        size = len(mine)
-        tree: list[Any] = [None] * size + [None if v is SKIPPED else v for v in mine]
+    def joined(a: Any, b: Any) -> Any:
+        return b if a is None else a if b is None else combine(a, b)
 
-        def joined(a: Any, b: Any) -> Any:
-            return b if a is None else a if b is None else combine(a, b)
+    for node in yielding(range(size - 1, 0, -1)):
+        tree[node] = joined(tree[2 * node], tree[2 * node + 1])
 
-        for node in yielding(range(size - 1, 0, -1)):
-            tree[node] = joined(tree[2 * node], tree[2 * node + 1])
+    def read(ranges: list[tuple[int, int]]) -> Any:
+        found = None
+        for a, b in yielding(ranges):
+            left, right = None, None
+            a, b = a + size, b + size
+            while a < b:
+                if a & 1:
+                    left = joined(left, tree[a])
+                    a += 1
+                if b & 1:
+                    b -= 1
+                    right = joined(tree[b], right)
+                a, b = a >> 1, b >> 1
+            found = joined(found, joined(left, right))
+        return None if found is None else finish(found, _difference(counts, ranges))
 
-        def read(ranges: list[tuple[int, int]]) -> Any:
-            found = None
-            for a, b in yielding(ranges):
-                left, right = None, None
-                a, b = a + size, b + size
-                while a < b:
-                    if a & 1:
-                        left = joined(left, tree[a])
-                        a += 1
-                    if b & 1:
-                        b -= 1
-                        right = joined(tree[b], right)
-                    a, b = a >> 1, b >> 1
-                found = joined(found, joined(left, right))
-            return None if found is None else finish(found, _difference(counts, ranges))
-
-        return read
-
-    return make
+    return read
 
 
-def _spread_reader(root: bool, population: bool, exact: bool) -> Callable[[Sequence[Any]], Reader]:
+def _spread_reader(mine: Sequence[Any], *, root: bool, population: bool, exact: bool) -> Reader:
     """Variance and standard deviation, from exact sums of the values and of their squares."""
+    counts = counts_of(mine)
+    kind: Any = Decimal if exact else Fraction
+    with localcontext(WIDE_CONTEXT):
+        sums = prefix_sums(mine, kind(0), kind)
+        squares = prefix_sums(mine, kind(0), lambda v: kind(v) ** 2)
 
-    def make(mine: Sequence[Any]) -> Reader:
-        counts = counts_of(mine)
-        kind: Any = Decimal if exact else Fraction
+    def read(ranges: list[tuple[int, int]]) -> Any:
+        n = _difference(counts, ranges)
+        if n < (1 if population else 2):
+            return None
         with localcontext(WIDE_CONTEXT):
-            sums = prefix_sums(mine, kind(0), kind)
-            squares = prefix_sums(mine, kind(0), lambda v: kind(v) ** 2)
+            total, total_of_squares = _difference(sums, ranges), _difference(squares, ranges)
+        if exact:
+            return variance_of_sums(n, total, total_of_squares, population=population, root=root)
+        variance = (n * total_of_squares - total**2) / (n * (n if population else n - 1))
+        return check_float(float(variance) if variance <= float_info.max else inf) ** (0.5 if root else 1)
 
-        def read(ranges: list[tuple[int, int]]) -> Any:
-            n = _difference(counts, ranges)
-            if n < (1 if population else 2):
-                return None
-            with localcontext(WIDE_CONTEXT):
-                total, total_of_squares = _difference(sums, ranges), _difference(squares, ranges)
-            if exact:
-                return variance_of_sums(n, total, total_of_squares, population=population, root=root)
-            variance = (n * total_of_squares - total**2) / (n * (n if population else n - 1))
-            return check_float(float(variance) if variance <= float_info.max else inf) ** (0.5 if root else 1)
-
-        return read
-
-    return make
+    return read
 
 
 def smaller(a: Any, b: Any) -> Any:
@@ -200,24 +188,24 @@ def larger(a: Any, b: Any) -> Any:
     return max(b, a)
 
 
+SPREADS: Final[dict[str, dict[str, Any]]] = {
+    f"{name}_{kind}{suffix}": {"root": name == "stddev", "population": bool(suffix), "exact": kind == "numeric"}
+    for name in ("stddev", "variance")
+    for kind in ("numeric", "float")
+    for suffix in ("", "_population")
+}
+"""The options of each kind of variance and standard deviation."""
 OVER_RANGES: Final[dict[str, Callable[[Sequence[Any]], Reader]]] = {
     "count": _count_reader,
-    "sum_bigint": _sum_reader("sum_bigint"),
-    "sum_numeric": _sum_reader("sum_numeric"),
-    "avg_numeric": _sum_reader("avg_numeric"),
-    "sum_real": _tree_reader(add, lambda total, n: sum_real([total])),
-    "sum_float": _tree_reader(add, lambda total, n: ordered_float(total)),
-    "avg_float": _tree_reader(add, lambda total, n: ordered_float((total or 0.0) / n)),
-    "min_value": _tree_reader(smaller, lambda found, n: found),
-    "max_value": _tree_reader(larger, lambda found, n: found),
-    "bool_and": _tree_reader(lambda a, b: a and b, lambda found, n: found),
-    "bool_or": _tree_reader(lambda a, b: a or b, lambda found, n: found),
-    **{
-        f"{name}_{kind}{'_population' if population else ''}": _spread_reader(
-            name == "stddev", population, kind == "numeric"
-        )
-        for name in ("stddev", "variance")
-        for kind in ("numeric", "float")
-        for population in (False, True)
-    },
+    "sum_bigint": partial(_sum_reader, "sum_bigint"),
+    "sum_numeric": partial(_sum_reader, "sum_numeric"),
+    "avg_numeric": partial(_sum_reader, "avg_numeric"),
+    "sum_real": partial(_tree_reader, add, lambda total, n: sum_real([total])),
+    "sum_float": partial(_tree_reader, add, lambda total, n: ordered_float(total)),
+    "avg_float": partial(_tree_reader, add, lambda total, n: ordered_float((total or 0.0) / n)),
+    "min_value": partial(_tree_reader, smaller, lambda found, n: found),
+    "max_value": partial(_tree_reader, larger, lambda found, n: found),
+    "bool_and": partial(_tree_reader, lambda a, b: a and b, lambda found, n: found),
+    "bool_or": partial(_tree_reader, lambda a, b: a or b, lambda found, n: found),
+    **{name: partial(_spread_reader, **options) for name, options in SPREADS.items()},
 }

@@ -11,12 +11,20 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import chain, compress, count, islice, pairwise, repeat
 from operator import itemgetter, le, ne, or_
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from exdbsql.engine.query.runtime.aggregation import has_nan
 from exdbsql.engine.query.runtime.ordering import sorted_in_runs
 from exdbsql.engine.query.runtime.window_aggregates import Aggregation, ends_repeated, over_frames, running, sliding
-from exdbsql.engine.query.runtime.window_frames import RUNNING, WHOLE, WindowFrame, frames_of, offset_of, places_of
+from exdbsql.engine.query.runtime.window_frames import (
+    Frames,
+    WindowFrame,
+    groups_frames,
+    places_of,
+    range_frames,
+    rows_frames,
+    with_holes,
+)
 from exdbsql.engine.query.runtime.window_ranges import SKIPPED
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.threads.preemption import yielding
@@ -247,13 +255,16 @@ class Windowed:
 
         return self._spread(map(of, self.parts, self.groups))
 
-    def _frames(self, frame: WindowFrame, part: Part, groups: Sequence[int]) -> Any:
-        values: Sequence[Any] = ()
-        key = (False, False)
+    def _frames(self, frame: WindowFrame, part: Part, groups: Sequence[int]) -> Frames:
+        """The frames of a partition. Offsets between values refer to the only sort key."""
         if frame.has_values:
-            column = self.keys[0]
-            values, key = _gathered(column.values, part), (column.descending, column.nulls_first)
-        return frames_of(frame, groups, values, key)
+            values, descending, nulls_first, _ = self.keys[0]
+            frames = range_frames(_gathered(values, part), groups, frame.start, frame.end, descending, nulls_first)
+        elif frame.mode == "rows":
+            frames = rows_frames(groups[-1], frame.start, frame.end)
+        else:
+            frames = groups_frames(groups, frame.start, frame.end)
+        return frames if frame.exclude == "no others" else with_holes(frames, groups, frame.exclude)
 
     # aggregates
 
@@ -347,14 +358,3 @@ def _comparable(key: SortColumn) -> Sequence[Any]:
 def _is_plain(values: Sequence[Any], nullable: bool) -> bool:
     """Whether there is neither NULL nor NaN among the values, which Python does not compare as SQL does."""
     return not (nullable and None in values) and not has_nan(values)
-
-
-NAMES: Final[dict[str, object]] = {
-    "Windowed": Windowed,
-    "SortColumn": SortColumn,
-    "WindowFrame": WindowFrame,
-    "WHOLE_PARTITION": WHOLE,
-    "RUNNING_FRAME": RUNNING,
-    "window_offset_of": offset_of,
-    "SKIPPED": SKIPPED,
-}
