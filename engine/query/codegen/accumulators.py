@@ -12,7 +12,7 @@ from math import isfinite
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from exdbsql.engine.query.codegen.index_reads import key_of
-from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, append_to_lists, indented, nested_loops
+from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, append_to_lists, indented, key_parts, nested_loops
 from exdbsql.engine.query.codegen.yield_points import YIELD_CLAUSE, with_yield_points
 from exdbsql.engine.query.functions.aggregates import find_aggregate
 from exdbsql.engine.query.ir.expressions import Expr
@@ -96,12 +96,13 @@ _RESULTS: Final = {
 
 def can_accumulate(call: AggregateCall) -> bool:
     """Whether an aggregate has a running state. The others need the list of their values."""
-    if call.template or call.machine or call.order or (result := _RESULTS.get(_template(call))) is None:
+    if call.template or call.machine or call.order or (result := _RESULTS.get(built_in_template(call))) is None:
         return False
     return not (call.distinct and result[1] in _STATES)
 
 
-def _template(call: AggregateCall) -> str:
+def built_in_template(call: AggregateCall) -> str:
+    """The template of a basic aggregate over a list, or "" for another aggregate."""
     function = find_aggregate(call.name, call.args[0].type if call.args else None)
     return function.template if function else ""
 
@@ -167,7 +168,7 @@ class Accumulators:
         if not hashed:
             frame.lines += [f"{slot} = {value}" for slot, value in self._initial.items()]
             return GroupCode(steps, f"[({', '.join(self._results)},)]")
-        parts = iter([key] if len(hashed) == 1 else [f"{key}[{at}]" for at in range(len(hashed))])
+        parts = iter(key_parts(key, len(hashed)))
         keys = [self._slot(self._compiler.value(k)) if k in self._dependent else next(parts) for k in self._plan.keys]
         initial = f"[{', '.join(self._initial.values())}]"
         if self._dependent:
@@ -189,9 +190,9 @@ class Accumulators:
     def _result(self, call: AggregateCall, number: int) -> str:
         if NUMERIC.name in (call.type.name, *(arg.known_type.name for arg in call.args)):
             self._module.numeric = True
-        template, *kinds = _RESULTS[_template(call)]
+        template, *kinds = _RESULTS[built_in_template(call)]
         if call.distinct:
-            template, kinds = _template(call).format("{0}" if call.name == "count" else "list({0})"), ["set"]
+            template, kinds = built_in_template(call).format("{0}" if call.name == "count" else "list({0})"), ["set"]
         return template.format(*[self._shared(call, kind, 0 if gives_the_same(call) else number) for kind in kinds])
 
     def _shared(self, call: AggregateCall, kind: str, number: int) -> str:

@@ -10,20 +10,27 @@ from dataclasses import replace
 from itertools import chain, groupby, takewhile
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.query.codegen.accumulators import Accumulators, can_accumulate
+from exdbsql.engine.query.codegen.accumulators import Accumulators, built_in_template, can_accumulate
 from exdbsql.engine.query.codegen.column_scan import ColumnScan, column_lists, column_scan, enter
 from exdbsql.engine.query.codegen.deferral import only_if
 from exdbsql.engine.query.codegen.fixed_point import FixedPoint
 from exdbsql.engine.query.codegen.index_reads import key_of
-from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, append_to_lists, indented, nested_loops
+from exdbsql.engine.query.codegen.module import (
+    MOST_LOOPS,
+    Frame,
+    Module,
+    append_to_lists,
+    indented,
+    key_parts,
+    nested_loops,
+    only_loop,
+)
 from exdbsql.engine.query.codegen.routine_calls import aggregate_function
 from exdbsql.engine.query.codegen.yield_points import YIELD_CLAUSE, with_yield_points
-from exdbsql.engine.query.functions.aggregates import find_aggregate
 from exdbsql.engine.query.ir.expressions import Column, Const, Expr, Param
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     AggregateCall,
-    OrderColumn,
     Scan,
     SortKey,
     holds_plan,
@@ -209,22 +216,20 @@ class AggregateCompiler:
             return self._accumulated(plan, dependent, clauses, inner)
         if self.module.follows_settings(plan.calls) and differs_per_call(plan):
             plan, clauses, pattern = self._with_early_arguments(plan, clauses, pattern, inner)
-        if dependent:
-            return self._by_primary_keys(plan, dependent, clauses, pattern, frame, inner)
-        member, pattern = self._member(plan, pattern, inner)
+        member, pattern = (f"({pattern})", pattern) if dependent else self._member(plan, pattern, inner)
         if not plan.keys:
             return self._one_group(plan, clauses, member, pattern, inner)
-        groups = self.module.name("groups")
-        frame.add(f"{groups} = defaultdict(list)")
-        self._fill(plan, groups, clauses, member, inner)
-        key = self.module.name("key")
-        members = self.module.name("members")
-        keys = [key] if len(plan.keys) == 1 else [f"{key}[{i}]" for i in range(len(plan.keys))]
-        calls = [self._of_group(call, members, pattern, inner) for call in plan.calls]
-        values = ", ".join([*keys, *calls])
-        comma = "," if len(keys) + len(calls) == 1 else ""
-        rows = f"[({values}{comma}) for {key}, {members} in {groups}.items() {YIELD_CLAUSE}]"
-        return frame.assign("grouped", rows)
+        compiler, hashed = self.streams.expressions(inner), [key for key in plan.keys if key not in dependent]
+        groups = frame.assign("groups", "defaultdict(list)")
+        inner.lines += append_to_lists(self.module, clauses, groups, key_of(hashed, compiler), member)
+        key, members = map(self.module.name, ("key", "members"))
+        parts = iter(key_parts(key, len(hashed)))
+        values = [compiler.value(one) if one in dependent else next(parts) for one in plan.keys]
+        values += [self._of_group(call, members, pattern, inner) for call in plan.calls]
+        loops = f"for {key}, {members} in {groups}.items() {YIELD_CLAUSE}"
+        if dependent:  # These keys come from the first row of a group, and so need no hashing.
+            loops += f" for {pattern} in ({members}[0],)"
+        return frame.assign("grouped", f"[({', '.join(values)}) {loops}]")
 
     def _with_early_arguments(
         self, plan: Aggregate, clauses: list[str], pattern: str, frame: Frame
@@ -266,23 +271,6 @@ class AggregateCompiler:
                     found.update(key for at, key in columns.items() if at not in table.key_positions)
         return found
 
-    def _by_primary_keys(
-        self, plan: Aggregate, dependent: set[Expr], clauses: list[str], pattern: str, frame: Frame, inner: Frame
-    ) -> str:
-        """Groups that take the `dependent` keys from their first row, and so need not hash them."""
-        hashed = tuple(key for key in plan.keys if key not in dependent)
-        groups, key, members = (
-            frame.assign("groups", "defaultdict(list)"),
-            self.module.name("key"),
-            self.module.name("members"),
-        )
-        self._fill(replace(plan, keys=hashed), groups, clauses, f"({pattern})", inner)
-        parts = iter([key] if len(hashed) == 1 else [f"{key}[{i}]" for i in range(len(hashed))])
-        values = [self.streams.expressions(inner).value(one) if one in dependent else next(parts) for one in plan.keys]
-        values += [self._of_group(call, members, pattern, inner) for call in plan.calls]
-        loops = f"for {key}, {members} in {groups}.items() {YIELD_CLAUSE} for {pattern} in ({members}[0],)"
-        return frame.assign("grouped", f"[({', '.join(values)}) {loops}]")
-
     def _column_stream(self, plan: Aggregate, found: ColumnScan, inner: Frame) -> tuple[list[str], str]:
         clauses, _ = enter(found, inner)
         clauses += self.streams.conditions(found.scan.filters, inner)
@@ -294,8 +282,7 @@ class AggregateCompiler:
     def _counted(self, plan: Aggregate, clauses: list[str], frame: Frame) -> str:
         """Groups of which nothing but the number of members is asked."""
         key = self.streams.expressions(frame).value(plan.keys[0])
-        source = clauses[0].removeprefix(f"for {key} in ") if len(clauses) == 1 else ""
-        keys = source if source.isidentifier() else f"({key} {self.streams.joined(clauses)})"
+        keys = only_loop(clauses, key) or f"({key} {self.streams.joined(clauses)})"
         numbers = "".join(", number" for _ in plan.calls)
         counts = frame.assign("counts", f"Counter({keys})")
         return frame.assign("grouped", f"[(key{numbers or ','}) for key, number in {counts}.items()]")
@@ -312,15 +299,9 @@ class AggregateCompiler:
         frame.add(f"{sums} = {{}}")
         lines = [f"{key} = {code}", f"{sums}[{key}] = {sums}.get({key}, NO_SUM) + {member}"]
         frame.lines += nested_loops(with_yield_points(clauses), lines)
-        keys = [key] if len(plan.keys) == 1 else [f"{key}[{i}]" for i in range(len(plan.keys))]
+        keys = key_parts(key, len(plan.keys))
         rows = f"[({', '.join(keys)}, exact_sum(total)) for {key}, total in {sums}.items()]"
         return frame.assign("grouped", rows)
-
-    def _fill(self, plan: Aggregate, groups: str, clauses: list[str], member: str, frame: Frame) -> None:
-        compiler = self.streams.expressions(frame)
-        codes = [compiler.value(k) for k in plan.keys]
-        key = codes[0] if len(codes) == 1 else f"({', '.join(codes)})"
-        frame.lines += append_to_lists(self.module, clauses, groups, key, member)
 
     def _one_group(self, plan: Aggregate, clauses: list[str], member: str, pattern: str, frame: Frame) -> str:
         source = clauses[0].partition(" in ")[2] if len(clauses) == 1 and clauses[0].startswith("for ") else ""
@@ -355,11 +336,7 @@ class AggregateCompiler:
                 )
             loop = self.streams.joined([f"for {pattern} in {members}", *tests])
             return f"len([1 {loop}])" if tests else f"len({members})"
-        template = call.template if call.machine is None else f"{aggregate_function(compiler, call)}({{0}})"
-        if not template:
-            function = find_aggregate(call.name, call.args[0].type)
-            assert function is not None
-            template = function.template
+        template = list_template(call, compiler)
         direct = [compiler.value(d) for d in call.direct]
         return self.module.fill(template, [self._values(call, members, pattern, tests, compiler), *direct], call.names)
 
@@ -394,7 +371,7 @@ class AggregateCompiler:
 
     def _arguments(self, call: AggregateCall, value: str, compiler: ExpressionCompiler) -> tuple[str, list[str]]:
         """Source of one row's input, and the clauses that skip NULLs. `value` is the source of the first argument."""
-        tests = self._other_tests(call, compiler)
+        tests = [f"if {compiler.value(call.args[at])} is not None" for at in null_tested(call) if at]
         if call.args[0].nullable and call.nulls != "keep":
             if ":=" in value or "(" in value:
                 name = self.module.temporary()
@@ -415,21 +392,32 @@ class AggregateCompiler:
         tests = [f"if {name}[{i}] is not None" for i in null_tested(call)]
         return name, [f"if ({name} := ({values}))", *tests]
 
-    def _other_tests(self, call: AggregateCall, compiler: ExpressionCompiler) -> list[str]:
-        """Tests of arguments after the first, where a NULL in any keeps a row out."""
-        if call.nulls != "skip_any":
-            return []
-        return [f"if {compiler.value(a)} is not None" for a in call.args[1:] if a.nullable]
-
     def _ordered(self, order: tuple[SortKey, ...], value: str, tail: str, compiler: ExpressionCompiler) -> str:
-        from exdbsql.engine.query.codegen.rows import sort_passes
-
-        keys = ", ".join(compiler.value(k.expr) for k in order)
-        code = f"[({value}, {keys}) {tail}]"
-        columns = [OrderColumn(i + 1, k.descending, k.nulls_first, k.expr.nullable) for i, k in enumerate(order)]
-        for arguments in sort_passes(columns):
-            code = f"sorted_in_runs({code}{arguments})"
+        """Python's sort is stable, so the last keys sort first. Neighbouring keys of one direction share a pass."""
+        code = f"[({value}, {', '.join(compiler.value(k.expr) for k in order)}) {tail}]"
+        runs = [(reverse, dict(run)) for reverse, run in groupby(enumerate(order, 1), lambda one: one[1].descending)]
+        for reverse, run in reversed(runs):
+            code = f"sorted_in_runs({code}, key={_sort_key(run)}{', reverse=True' * reverse})"
         return f"list(map(itemgetter(0), {code}))"
+
+
+def _sort_key(keys: dict[int, SortKey]) -> str:
+    """Source of the key function for some positions of a row."""
+    if not any(key.expr.nullable for key in keys.values()):
+        return f"itemgetter({', '.join(map(str, keys))})"
+    parts = []
+    for at, key in keys.items():
+        if key.expr.nullable:
+            parts.append(f"row[{at}] is {'' if key.nulls_first == key.descending else 'not '}None")
+        parts.append(f"row[{at}]")
+    return f"lambda row: ({', '.join(parts)})"
+
+
+def list_template(call: AggregateCall, compiler: ExpressionCompiler) -> str:
+    """The template that computes an aggregate from the list of its values."""
+    if call.machine is not None:
+        return f"{aggregate_function(compiler, call)}({{0}})"
+    return call.template or built_in_template(call)
 
 
 def _suits_batches(plan: Aggregate, found: ColumnScan) -> bool:

@@ -13,7 +13,7 @@ from exdbsql.engine.mvcc.tables.shortcuts import FilteredColumns
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.harmless import PLAIN
 from exdbsql.engine.query.codegen.module import Frame, Module
-from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.ir.expressions import Column
 from exdbsql.engine.query.ir.plan import Plan, Scan, used_rels, walk
 from exdbsql.engine.query.rules.access.nearest import threshold_of
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -88,13 +88,7 @@ def scanned_columns(scan: Scan, compiler: ExpressionCompiler) -> str:
     if not (module.reads_disk and simple and tested < columns):
         return module.constant(columns)
     row = module.name("row")
-    inner = ExpressionCompiler(Frame(module, module.root.lines, {scan.rel: row}), compiler.subqueries)
+    inner = compiler.within(Frame(module, module.root.lines, {scan.rel: row}))
     select = f"lambda rows: [{row} for {row} in rows if {' if '.join(map(inner.true, simple))}]"
     where = module.bind("filtered_columns", FilteredColumns(columns).where)
     return module.root.assign("columns", f"{where}({module.constant(tested)}, {select})")
-
-
-def bare_columns(exprs: Sequence[Expr], rel: int) -> list[int] | None:
-    """The positions of columns, where the expressions are nothing else."""
-    positions = [e.index for e in exprs if isinstance(e, Column) and e.rel == rel]
-    return positions if len(positions) == len(exprs) else None

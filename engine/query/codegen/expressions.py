@@ -75,6 +75,10 @@ class ExpressionCompiler:
         self.subqueries = subqueries
         self.level = 0
 
+    def within(self, frame: Frame) -> ExpressionCompiler:
+        """A compiler for another frame of the module."""
+        return ExpressionCompiler(frame, self.subqueries)
+
     # values
 
     def value(self, expr: Expr) -> str:
@@ -94,9 +98,7 @@ class ExpressionCompiler:
         """The source of a level of an expression; what is too deep becomes a function."""
         if self.level >= deep.MOST_LEVELS and not isinstance(expr, (Column, Param, Const, Accumulator)):
             kind = compiled.__name__
-            return deep.function_call(
-                self.frame, wish, expr, lambda body: getattr(ExpressionCompiler(body, self.subqueries), kind)(expr)
-            )
+            return deep.function_call(self.frame, wish, expr, lambda body: getattr(self.within(body), kind)(expr))
         self.level += 1
         try:
             return compiled(expr)
@@ -109,7 +111,7 @@ class ExpressionCompiler:
         if isinstance(expr, Call) and constants.is_constant(expr, self.frame):
             return self._computed(expr)
         # Without rows in sight no part is folded, so the kept value cannot stem from earlier settings.
-        unfolded = ExpressionCompiler(replace(self.frame, env={}, columns={}), self.subqueries)
+        unfolded = self.within(replace(self.frame, env={}, columns={}))
         unfolded.level = self.level
         return constants.kept_by_session(unfolded._computed(expr), self.module)
 
@@ -136,7 +138,7 @@ class ExpressionCompiler:
             case Accumulator():
                 return self.frame.accumulator
             case Fold():
-                return deep.chain(self.frame, expr, lambda body, e: ExpressionCompiler(body, self.subqueries).value(e))
+                return deep.chain(self.frame, expr, lambda body, e: self.within(body).value(e))
             case ScalarSubquery():
                 return self.subqueries.scalar(expr, self.frame)
             case RowSubquery():
@@ -227,9 +229,7 @@ class ExpressionCompiler:
         if expr.template == "{0}" and len(expr.args) == 1 and not expr.checked:
             return self.value(expr.args[0])
         if constants.is_constant(expr, self.frame):
-            return constants.folded(
-                expr, self.frame, lambda body: ExpressionCompiler(body, self.subqueries).value(expr)
-            )
+            return constants.folded(expr, self.frame, lambda body: self.within(body).value(expr))
         if not expr.strict:
             return self.module.fill(expr.template, [self.value(a) for a in expr.args], expr.names)
         if any(isinstance(a, Const) and a.value is None for a in expr.args) and self.module.calls_routine(expr):
@@ -271,30 +271,23 @@ class ExpressionCompiler:
 
     def _hoisted_float(self, param: Param, template: str) -> str:
         """A parameter as a float, made once before the loops."""
-        key = ("float", template, param.slot)
-        name = self.module.hoisted.get(key)
-        if name is None:
-            slot = self.module.slot(param.slot)
-            code = self.module.fill(template, [slot])
-            if param.nullable:
-                code = f"None if {slot} is None else {code}"
-            name = self.module.hoisted[key] = self.module.root.assign(f"{slot}_float", code)
-        return name
+        slot = self.module.slot(param.slot)
+        code = f"None if {slot} is None else " * param.nullable + self.module.fill(template, [slot])
+        return self.module.hoist(("float", template, param.slot), f"{slot}_float", lambda: code)
 
     def _like(self, expr: Call) -> str:
         """LIKE a pattern that is the same for all rows: its matcher is made once, before the loops."""
         text, pattern = expr.args
-        key = (expr.name, pattern)
-        matches = self.module.hoisted.get(key)
-        if matches is None:
-            escape = self.module.constant(_ESCAPE)
-            made = f"like_matcher({self.value(pattern)}, {escape}, {expr.name == 'ILIKE'})"
-            made = f"tried(lambda: {made})[1] or (lambda text: {made}(text))"  # A bad pattern fails when it is used.
-            matches = self.module.hoisted[key] = self.module.root.assign("matches", made)
-        if not text.nullable:
-            return f"{matches}({self.value(text)})"
-        test, code = self._tested(text)
-        return f"(None if {test} is None else {matches}({code}))"
+        escape = self.module.constant(_ESCAPE)
+        made = f"like_matcher({self.value(pattern)}, {escape}, {expr.name == 'ILIKE'})"
+        made = f"tried(lambda: {made})[1] or (lambda text: {made}(text))"  # A bad pattern fails when it is used.
+        matches = self.module.hoist((expr.name, pattern), "matches", lambda: made)
+        return self._unless_null(text, f"{matches}({{}})")
+
+    def _unless_null(self, operand: Expr, form: str) -> str:
+        """Source of `form` with an operand in place of ``{}``, or of NULL if the operand is NULL."""
+        test, code = self._operand(operand)
+        return f"(None if {test} is None else {form.format(code)})" if operand.nullable else form.format(code)
 
     def _with_matcher(self, like: Call) -> Call:
         """LIKE a computed pattern, such as ``upper($1)``, as the call of a matcher that constant folding makes once."""
@@ -309,15 +302,9 @@ class ExpressionCompiler:
     def _substring(self, expr: Call) -> str:
         """A part of a text between places that are the same for all rows: the places are worked out once, before the loops."""
         text, start, length = expr.args
-        key = ("substring", start, length)
-        part = self.module.hoisted.get(key)
-        if part is None:
-            made = f"text_part({self.value(start)}, {self.value(length)})"
-            part = self.module.hoisted[key] = self.module.root.assign("part", made)
-        if not text.nullable:
-            return f"{self.value(text)}[{part}]"
-        test, code = self._tested(text)
-        return f"(None if {test} is None else {code}[{part}])"
+        made = f"text_part({self.value(start)}, {self.value(length)})"
+        part = self.module.hoist(("substring", start, length), "part", lambda: made)
+        return self._unless_null(text, f"{{}}[{part}]")
 
     def _checked(self, expr: Call, code: str, operands: list[str]) -> str:
         if not expr.checked:
@@ -372,7 +359,8 @@ class ExpressionCompiler:
             case Not():
                 return self.false(expr.arg)
             case InList() if not _is_volatile_list(expr):
-                return self._in_true(expr)
+                name = self._item_set(expr)
+                return f"({self.value(expr.arg)} in {name})" if name else self.true(_as_comparisons(expr))
             case InSubquery():
                 return self.subqueries.membership_true(expr, self)
             case InArray():
@@ -390,10 +378,9 @@ class ExpressionCompiler:
                 return self.true(expr.arg)
             case InList() if gives_the_same((expr.arg, expr.items)):
                 return self._in_false(expr)
-            case InSubquery() if not used_rels(expr.plan):
-                found = self.subqueries.membership_false(expr, self)
-                if found is not None:
-                    return found
+            case InSubquery(args=(arg,)) if not (arg.nullable or used_rels(expr.plan)):
+                values = self.subqueries.value_set(expr, self)
+                return f"({self.value(arg)} not in {values}.values and not {values}.has_null)"
         code = self.value(expr)
         return f"({code} is False)" if expr.nullable else f"(not {code})"
 
@@ -427,12 +414,6 @@ class ExpressionCompiler:
         found = f"{test} in {name}"
         return f"(True if {found} else None if {' or '.join(nulls)} else False)" if nulls else f"({found})"
 
-    def _in_true(self, expr: InList) -> str:
-        name = self._item_set(expr)
-        if name is None:
-            return self.true(_as_comparisons(expr))
-        return f"({self.value(expr.arg)} in {name})"
-
     def _in_false(self, expr: InList) -> str:
         name = self._item_set(expr)
         if name is None:
@@ -462,7 +443,7 @@ class ExpressionCompiler:
         if items.item is None:
             return f"*{values}"
         frame = Frame(self.module, accumulator=self.module.temporary())
-        item = ExpressionCompiler(frame, self.subqueries).value(items.item)
+        item = self.within(frame).value(items.item)
         return f"*[{item} for {frame.accumulator} in {values} {YIELD_CLAUSE}]"
 
     def _array_set(self, expr: InArray) -> str:
@@ -471,7 +452,7 @@ class ExpressionCompiler:
         if name is None:
 
             def values(frame: Frame) -> str:
-                return f"array_values({ExpressionCompiler(frame, self.subqueries).value(expr.array)})"
+                return f"array_values({self.within(frame).value(expr.array)})"
 
             name = self.module.hoisted[expr.array] = computed_per_settings(self.module, expr.array, "values", values)
         return name

@@ -15,7 +15,7 @@ from exdbsql.engine.mvcc.base.fixed_point import MOST_DIGITS, bound_of, decimal_
 from exdbsql.engine.query.codegen.column_scan import ColumnScan, column_lists, column_scan
 from exdbsql.engine.query.codegen.constants import is_constant
 from exdbsql.engine.query.codegen.index_reads import key_of
-from exdbsql.engine.query.codegen.module import Frame, append_to_lists, indented, nested_loops
+from exdbsql.engine.query.codegen.module import Frame, append_to_lists, indented, key_parts, nested_loops
 from exdbsql.engine.query.codegen.yield_points import YIELD_CLAUSE, with_yield_points
 from exdbsql.engine.query.ir.expressions import COMMUTATORS, Call, Column, Compare, Const, Expr, Param
 from exdbsql.engine.query.ir.plan import Aggregate, AggregateCall, used_rels, walk
@@ -170,8 +170,7 @@ class FixedPoint:
         """The groups have lists of integers, or of the places of their rows: tuples would keep the garbage collector busy."""
         module = self.module
         key, groups, members = module.name("key"), module.name("groups"), module.name("members")
-        width = len(self.plan.keys)
-        keys = [key] if width == 1 else [f"{key}[{i}]" for i in range(width)]
+        keys = key_parts(key, len(self.plan.keys))
         key_code = key_of(self.plan.keys, self.streams.expressions(frame))
         if len(self.plan.calls) == 1 and self.plan.calls[0].name == "sum":
             return self._running(frame, [self._loop(sources), *tests], key, key_code, keys)

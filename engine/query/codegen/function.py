@@ -154,18 +154,17 @@ def expression_compiler(catalog: Catalog, rows: dict[int, str]) -> tuple[Module,
 
 def compile_function(module: Module, arguments: Sequence[str], result: str) -> Callable[..., Any]:
     """Compile a function of other arguments that gives `result`, source of an expression; ``txn``, which the clock needs, may be None."""
-    body = _body(module, result)
-    if module.numeric:
-        body = ["with localcontext(NUMERIC_CONTEXT):", *indented(body)]
-    return module.function("run", [f"def run({', '.join(arguments)}):", *indented(body)])
+    return module.function("run", [f"def run({', '.join(arguments)}):", *exact_body(module, result)])
+
+
+def exact_body(module: Module, result: str, head: Sequence[str] = ()) -> list[str]:
+    """The indented lines of a function that sets its own decimal context."""
+    body = indented([*head, *_body(module, result)])
+    return indented(["with localcontext(NUMERIC_CONTEXT):", *body]) if module.numeric else body
 
 
 def _body(module: Module, result: str) -> list[str]:
-    return [*prologue_lines(module), *chain.from_iterable(module.deferred), *module.root.lines, f"return {result}"]
-
-
-def prologue_lines(module: Module) -> list[str]:
-    """Lines that read the clocks and the dictionary, if a function uses them."""
+    """The lines of a function. It first reads the clocks and the dictionary, if it uses them."""
     body: list[str] = []
     if module.of_dictionary:
         seen = module.name("dictionary")
@@ -175,4 +174,4 @@ def prologue_lines(module: Module) -> list[str]:
         body.insert(0, "statement_start = now() if txn is None else txn.statement_timestamp()")
     if "transaction_start" in module.clocks:  # comes first: no statement starts before its transaction
         body.insert(0, "transaction_start = now() if txn is None else txn.now()")
-    return body
+    return [*body, *chain.from_iterable(module.deferred), *module.root.lines, f"return {result}"]

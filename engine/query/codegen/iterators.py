@@ -99,7 +99,7 @@ class IteratorCompiler:
         return rows if plan.every else self._distinct(rows)
 
     def _sorted(self, plan: Sort, frame: Frame) -> str:
-        keys = self.rows.sort_keys(plan)
+        keys = self.rows.order_keys(plan.keys)
         if not plan.presorted:
             return (
                 f"{self.module.bind('sorted_on_demand', sorted_on_demand)}({self.rows.rows(plan.child, frame)}, {keys})"

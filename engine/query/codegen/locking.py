@@ -74,7 +74,7 @@ class LockCompiler:
         if not (isinstance(child, Sort) and plan.limit is not None and is_flat and gives_the_same(child)):
             return self.rows.iterators.iterator(child, frame)
         name, count, body = module.name("first"), module.name("count"), frame.child(list(frame.env))
-        frame.define(name, [count], body, top_rows(self.rows, child, count, self.rows.sort_keys(child), body))
+        frame.define(name, [count], body, top_rows(self.rows, child, count, body))
         return f"{module.bind('best_first', best_first)}({name}, {stop}, {module.bind('locked', tables)}[0])"
 
     def _path(self, limit: Limit, rel: int) -> tuple[int, ...]:

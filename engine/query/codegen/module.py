@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import field
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.generated_code import indented as indented  # noqa: PLC0414  # re-exported
 from exdbsql.engine.mvcc.tables.catalog import Catalog
-from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.codegen.namespace import Namespace
 from exdbsql.engine.query.codegen.yield_points import with_yield_points
@@ -103,11 +102,11 @@ class Module(Namespace):
         """Whether the rows of a table are in the stores of its leaves."""
         return self.database.dictionary.tables[table].partition_key is not None
 
-    def index(self, table: str, index: str | None) -> str:
-        """The global name of an index; None is the primary key."""
-        store: StoredTable = self.database.table(table)
-        found: Index | StoredTable = store if index is None else store.indexes[index]
-        return self.store(table) if index is None else self.bind(f"index_{index}", found)
+    def hoist(self, key: object, label: str, code: Callable[[], str]) -> str:
+        """The variable of a value that is computed before the loops. `code` is compiled once for each key."""
+        if key not in self.hoisted:
+            self.hoisted[key] = self.root.assign(label, code())
+        return self.hoisted[key]
 
 
 @lazy_dataclass()
@@ -164,3 +163,14 @@ def append_to_lists(module: Module, clauses: Sequence[str], table: str, key: str
         loop = f"for {item} in (({key}, {value}) {' '.join(clauses)}):"
         return [loop, f"    {table}[{item}[0]].append({item}[1])"]
     return nested_loops(clauses, [f"{table}[{key}].append({value})"])
+
+
+def key_parts(key: str, width: int) -> list[str]:
+    """Source of each part of the key in a variable. A key of one column is bare."""
+    return [key] if width == 1 else [f"{key}[{at}]" for at in range(width)]
+
+
+def only_loop(clauses: Sequence[str], target: str) -> str:
+    """The variable that the clauses loop over, if they are only ``for target in variable``. Otherwise ""."""
+    rest = clauses[0].removeprefix(f"for {target} in ") if len(clauses) == 1 else ""
+    return rest if rest.isidentifier() else ""

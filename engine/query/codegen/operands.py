@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from itertools import chain
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.tables.catalog import Catalog
-from exdbsql.engine.query.codegen.function import prologue_lines
-from exdbsql.engine.query.codegen.module import Frame, Module, indented
+from exdbsql.engine.query.codegen.function import exact_body
+from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.expressions import (
     Accumulator,
@@ -123,8 +122,5 @@ def compile_filters(catalog: Catalog, rel: int, conditions: Sequence[Expr]) -> C
 
 
 def _function(module: Module, arguments: str, result: str) -> Callable[..., Any]:
-    body = [f"p{slot} = p[{slot}]" for slot in sorted(module.slots)]
-    body += [*prologue_lines(module), *chain.from_iterable(module.deferred), *module.root.lines, f"return {result}"]
-    if module.numeric:
-        body = ["with localcontext(NUMERIC_CONTEXT):", *indented(body)]
-    return module.common_function("operand", [f"def operand({arguments}):", *indented(body)])
+    head = [f"p{slot} = p[{slot}]" for slot in sorted(module.slots)]
+    return module.common_function("operand", [f"def operand({arguments}):", *exact_body(module, result, head)])

@@ -22,7 +22,7 @@ from exdbsql.engine.mvcc.base.expression_errors import ROW_ERRORS
 from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.partitions.tree import tree_of
 from exdbsql.engine.query.codegen.brief_reads import reads_few_rows
-from exdbsql.engine.query.codegen.harmless import HARMLESS, is_harmless
+from exdbsql.engine.query.codegen.harmless import HARMLESS, is_column, is_harmless
 from exdbsql.engine.query.codegen.index_reads import key_of
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
@@ -30,7 +30,7 @@ from exdbsql.engine.query.codegen.session_constants import with_session_constant
 from exdbsql.engine.query.codegen.short_scans import NotShort, ShortScanCompiler
 from exdbsql.engine.query.codegen.single_leaf import in_single_leaf
 from exdbsql.engine.query.functions.signatures import is_extension_type
-from exdbsql.engine.query.ir.expressions import Call, Case, Coalesce, Column, Exists, Expr, Param, ScalarSubquery
+from exdbsql.engine.query.ir.expressions import Call, Case, Coalesce, Exists, Expr, Param, ScalarSubquery
 from exdbsql.engine.query.ir.plan import (
     Plan,
     PointAccess,
@@ -228,22 +228,19 @@ class _LookupWriter:
     def _changed(self) -> list[str]:
         return [f"if {self.table}.changed_at > snapshot:", "    return None"]
 
-    def _element(self) -> str:
-        return self.rows.element(self.plan, self.frame)
-
     def _one_row(self) -> list[str]:
         tests = [f"{self.row} is not None", *[self.compiler.true(f) for f in self.scan.filters]]
-        return [f"return [{self._element()}] if {' and '.join(tests)} else []"]
+        return [f"return [{self.rows.element(self.plan, self.frame)}] if {' and '.join(tests)} else []"]
 
     def _many_rows(self) -> str:
-        element = self._element()
+        element = self.rows.element(self.plan, self.frame)
         filters = [f" if {self.compiler.true(f)}" for f in self.scan.filters]
         return (
             "rows" if element == self.row and not filters else f"[{element} for {self.row} in rows{''.join(filters)}]"
         )
 
     def by_value(self, access: SeekAccess) -> list[str]:
-        index = self.module.index(self.scan.table, access.index)
+        index = self.module.bind(f"index_{access.index}", self.store.indexes[access.index])
         value, changed = key_of(access.key, self.compiler), self._changed()
         if self._gives_key_alone():
             element = f"({'key, ' * len(self.plan.exprs)})"
@@ -265,6 +262,4 @@ class _LookupWriter:
             return False
         (position,) = definition.key_positions
         kind = definition.columns[position].type
-        return (kind.is_integer or kind.is_text) and all(
-            isinstance(e, Column) and e.rel == self.scan.rel and e.index == position for e in self.plan.exprs
-        )
+        return (kind.is_integer or kind.is_text) and all(is_column(e, self.scan.rel, position) for e in self.plan.exprs)

@@ -46,7 +46,7 @@ def call_code(compiler: ExpressionCompiler, call: Call) -> str:
         module.subqueries[call] = on_first_use(
             module,
             "result",
-            lambda body: _each_call(type(compiler)(body, compiler.subqueries), call),
+            lambda body: _each_call(compiler.within(body), call),
             per_settings=module.follows_settings(call),
         )
     return module.subqueries[call]
@@ -84,7 +84,7 @@ def aggregate_function(compiler: ExpressionCompiler, call: AggregateCall) -> str
     assert machine is not None
     if ("aggregate", machine) not in module.hoisted:
         row = module.name("state")
-        inner = type(compiler)(Frame(module, module.root.lines, {machine.rel: row}), compiler.subqueries)
+        inner = compiler.within(Frame(module, module.root.lines, {machine.rel: row}))
         step, final = (f"lambda {row}: {inner.value(expr)}" for expr in (machine.step, machine.final))
         arguments = f"{machine.width}, {module.constant(machine.initial)}, {step}, {machine.is_strict}, {final}"
         made = f"{module.bind('RoutineAggregate', RoutineAggregate)}({arguments})"

@@ -8,7 +8,7 @@ from functools import partial
 from itertools import count
 
 from exdbsql.engine.query.codegen.aggregates import AggregateCompiler
-from exdbsql.engine.query.codegen.column_scan import ColumnScan, bare_columns, column_lists, column_scan
+from exdbsql.engine.query.codegen.column_scan import ColumnScan, column_lists, column_scan
 from exdbsql.engine.query.codegen.deferral import must_wait, on_first_use, only_if
 from exdbsql.engine.query.codegen.iterators import IteratorCompiler, united
 from exdbsql.engine.query.codegen.locking import LockCompiler
@@ -18,7 +18,6 @@ from exdbsql.engine.query.codegen.spilling import SpillingCompiler
 from exdbsql.engine.query.codegen.streams import StreamCompiler
 from exdbsql.engine.query.codegen.subqueries import SubqueryCompiler
 from exdbsql.engine.query.codegen.top_rows import top_rows
-from exdbsql.engine.query.codegen.windows import WindowColumns
 from exdbsql.engine.query.codegen.yield_points import YIELD_LINE
 from exdbsql.engine.query.ir.expressions import Accumulator, Column, Expr, RowSubquery
 from exdbsql.engine.query.ir.plan import (
@@ -38,6 +37,7 @@ from exdbsql.engine.query.ir.plan import (
     With,
     holds_plan,
     provided_rels,
+    relation_widths,
     rewrite,
 )
 from exdbsql.engine.query.ir.volatility import has_effects
@@ -115,10 +115,10 @@ class RowsCompiler:
         bare = self._bare_columns(plan)
         if bare is not None:
             return f"list(zip({', '.join(column_lists(bare, frame))}))"
-        if isinstance(plan.child, Window):
-            columns = self.streams.windows.over_columns(plan.child, plan.exprs, frame)
-            if columns is not None:
-                return self._over_window(plan, columns, frame)
+        if isinstance(plan.child, Window) and (
+            rows := self.streams.windows.over_columns(plan.child, plan.exprs, frame)
+        ):
+            return rows
         clauses = self.streams.stream(plan.child, frame)
         if clauses and (late := late_draws(plan)):
             return f"[{self._drawing_last(plan, late, clauses, frame)}]"
@@ -147,20 +147,13 @@ class RowsCompiler:
         codes = [compiler.value(e) if at in late else f"{row}[{next(positions)}]" for at, e in enumerate(exprs)]
         return f"({', '.join(codes)},) for {rows} in txn.sequences.batches({source}) {loop}"
 
-    def _over_window(self, plan: Project, columns: WindowColumns, frame: Frame) -> str:
-        lists = columns.bare(plan.exprs)
-        if lists is not None:
-            return f"list(zip({', '.join(lists)}))"
-        inner = Frame(self.module, frame.lines, dict(frame.env), dict(frame.columns))
-        clauses = columns.enter(inner)
-        return f"[{self.tuple_of(plan.exprs, inner)} {self.streams.joined(clauses)}]"
-
     def _bare_columns(self, plan: Project) -> ColumnScan | None:
         """The columns of a whole table, in their order, where they are the output."""
         found = column_scan(self.module, plan.child, plan.exprs)
         if found is None or found.scan.filters or self._whole_row(plan) is not None:
             return None
-        return found if bare_columns(plan.exprs, found.scan.rel) == list(found.positions) else None
+        positions = [e.index if isinstance(e, Column) and e.rel == found.scan.rel else None for e in plan.exprs]
+        return found if positions == list(found.positions) else None
 
     def _distinct_values(self, plan: Project, only: Expr, frame: Frame) -> str:
         """Distinct rows of one column: bare values are quicker to compare than tuples."""
@@ -210,7 +203,7 @@ class RowsCompiler:
             return None
         (rel,) = rels
         same = all(isinstance(e, Column) and e.rel == rel and e.index == i for i, e in enumerate(plan.exprs))
-        return rel if same and self.streams.widths(plan.child) == [len(plan.exprs)] else None
+        return rel if same and relation_widths(plan.child) == [len(plan.exprs)] else None
 
     def _values(self, plan: Values, frame: Frame) -> str:
         rows = "[" + ", ".join(self.tuple_of(row, frame) for row in plan.rows) + "]"
@@ -221,8 +214,8 @@ class RowsCompiler:
 
     def _sort(self, plan: Sort, frame: Frame) -> str:
         scan = self._plain_scan(plan.child)
-        rows = self.rows(plan.child, frame) if scan is None else self.streams.all_rows(scan.table)
-        return f"sorted_rows({rows}, {self.sort_keys(plan)})"
+        rows = self.rows(plan.child, frame) if scan is None else self.streams.scans.all_rows(scan.table)
+        return f"sorted_rows({rows}, {self.order_keys(plan.keys)})"
 
     def _plain_scan(self, plan: Plan) -> Scan | None:
         """The scan of a table whose rows a plan gives as they are: whoever does not change the list may share it."""
@@ -231,10 +224,6 @@ class RowsCompiler:
             if isinstance(scan, Scan) and scan.access is None and not (scan.keyed or scan.filters):
                 return scan
         return None
-
-    def sort_keys(self, plan: Sort) -> str:
-        """The global name of the keys of a sort."""
-        return self.order_keys(plan.keys)
 
     def order_keys(self, keys: Sequence[OrderColumn]) -> str:
         """The global name of sort keys, in the form of `runtime.ordering`."""
@@ -269,7 +258,7 @@ class RowsCompiler:
             return f"list(islice({self.iterators.iterator(plan.child, frame)}, {offset}, {stop}))"
         if isinstance(plan.child, Sort) and plan.limit is not None:
             cut = f"[{offset}:]" if plan.offset is not None else ""
-            return f"{top_rows(self, plan.child, stop, self.sort_keys(plan.child), frame)}{cut}"
+            return f"{top_rows(self, plan.child, stop, frame)}{cut}"
         return f"{self.rows(plan.child, frame)}[{offset if offset != 'None' else ''}:{stop if stop != 'None' else ''}]"
 
     def _limit_with_ties(self, plan: LimitWithTies, frame: Frame) -> str:
@@ -338,31 +327,3 @@ class RowsCompiler:
         frame.add(f"    {newest} = {step}")
         frame.add(f"    {every} += {newest}")
         return every
-
-
-def sort_passes(keys: Sequence[OrderColumn]) -> list[str]:
-    """Arguments (each beginning with a comma) of the sorts to do one after the other; Python's sort is stable.
-
-    Neighbouring keys of one direction go together in one pass.
-    """
-    runs: list[list[OrderColumn]] = []
-    for key in keys:
-        if runs and runs[-1][0].descending == key.descending:
-            runs[-1].append(key)
-        else:
-            runs.append([key])
-    return [_sort_arguments(run) for run in reversed(runs)]
-
-
-def _sort_arguments(run: list[OrderColumn]) -> str:
-    reverse = run[0].descending
-    if not any(k.nullable for k in run):
-        code = f"itemgetter({', '.join(str(k.index) for k in run)})"
-    else:
-        parts = []
-        for k in run:
-            if k.nullable:
-                parts.append(f"row[{k.index}] is {'' if k.nulls_first == reverse else 'not '}None")
-            parts.append(f"row[{k.index}]")
-        code = f"lambda row: ({', '.join(parts)})"
-    return f", key={code}" + (", reverse=True" if reverse else "")

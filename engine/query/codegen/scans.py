@@ -202,7 +202,8 @@ class ScanCompiler:
             call = f"{module.reader}.scan_in_batches({module.store(plan.table)}, {columns}, {plan.keyed})"
             return f"iter({module.root.assign(f'rows_{plan.alias}', call)})"
         if plan.keyed:
-            return self._all_keyed_rows(plan.table)
+            keyed = f"[row + (key,) for key, row in {module.reader}.items({module.store(plan.table)})]"
+            return module.hoist(("keyed rows", plan.table), f"rows_{plan.table}", lambda: keyed)
         if not self.may_use_batches(plan.table):
             return self.all_rows(plan.table)
         rows = self.module.root.assign(f"rows_{plan.alias}", f"txn.scan_in_batches({self.module.store(plan.table)})")
@@ -210,11 +211,8 @@ class ScanCompiler:
 
     def all_rows(self, table: str) -> str:
         """The variable of a table's rows, a list that may be shared, made before the loops."""
-        key = ("rows", table)
-        if key not in self.module.hoisted:
-            store = self.module.store(table)
-            self.module.hoisted[key] = self.module.root.assign(f"rows_{table}", f"{self.module.reader}.scan({store})")
-        return self.module.hoisted[key]
+        module = self.module
+        return module.hoist(("rows", table), f"rows_{table}", lambda: f"{module.reader}.scan({module.store(table)})")
 
     def _searched(self, plan: Scan, access: SearchAccess, rows: str, frame: Frame) -> list[str]:
         """The clauses over the result of a search. An exact result needs only the filters that the search ignores."""
@@ -257,13 +255,6 @@ class ScanCompiler:
                 rows = frame.assign(f"rows_{plan.alias}", rows)
         loop = [f"for {self.streams.variable(plan.rel, plan.alias, frame)} in {rows}"]
         return loop + self.streams.conditions(plan.filters, frame)
-
-    def _all_keyed_rows(self, table: str) -> str:
-        key = ("keyed rows", table)
-        if key not in self.module.hoisted:
-            rows = f"[row + (key,) for key, row in {self.module.reader}.items({self.module.store(table)})]"
-            self.module.hoisted[key] = self.module.root.assign(f"rows_{table}", rows)
-        return self.module.hoisted[key]
 
     def _found(self, plan: Scan, frame: Frame, demand: Demand, *, items: bool) -> str:
         """The iterable of the rows that an index finds, or of their items."""

@@ -112,10 +112,6 @@ class SetCompiler:
         values += [f"group[{len(places) + i}]" for i in range(len(plan.calls))]
         return f"({', '.join([*values, str(mask)])},) for group in {rows}"
 
-    def gathered_rows(self, plan: Gathered) -> list[str]:
-        """Clauses over materialized rows."""
-        return self.gathered[plan.child]
-
 
 def _on_demand(call: Expr) -> Expr:
     """A call of ``generate_series`` that produces its rows on demand; any other call is returned unchanged."""

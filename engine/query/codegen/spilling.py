@@ -81,9 +81,9 @@ class SpillingCompiler:
             case p.Cut():
                 return f"map(itemgetter(slice({plan.visible})), {iterator(plan.child, frame)})"
             case p.Sort(presorted=0):
-                return self.call(sort, iterator(plan.child, frame), rows.sort_keys(plan))
+                return self.call(sort, iterator(plan.child, frame), rows.order_keys(plan.keys))
             case p.Sort():
-                return self.call(sort_ties, iterator(plan.child, frame), rows.sort_keys(plan), plan.presorted)
+                return self.call(sort_ties, iterator(plan.child, frame), rows.order_keys(plan.keys), plan.presorted)
             case p.Distinct():
                 key = "tuple" if plan.on is None else f"itemgetter({', '.join(map(str, plan.on))})"
                 return self.call(distinct, self._input(plan.child, frame), key)
@@ -119,7 +119,7 @@ class SpillingCompiler:
         if plan.presorted:
             leading = compiler.order_keys(plan.keys[: plan.presorted])
             rows = f"{bind('through_ties', through_ties)}({rows}, {count}, {leading})"
-        return f"{top}.first({self.area()}, {rows}, {count}, {compiler.sort_keys(plan)})"
+        return f"{top}.first({self.area()}, {rows}, {count}, {compiler.order_keys(plan.keys)})"
 
     def _set_operation(self, plan: p.SetOperation, frame: Frame) -> str:
         if plan.order:

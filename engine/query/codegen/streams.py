@@ -15,7 +15,7 @@ from exdbsql.engine.query.codegen.deferral import computed_per_settings, must_wa
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.harmless import PLAIN
 from exdbsql.engine.query.codegen.index_reads import key_of
-from exdbsql.engine.query.codegen.module import Frame, Module, append_to_lists
+from exdbsql.engine.query.codegen.module import Frame, Module, append_to_lists, only_loop
 from exdbsql.engine.query.codegen.nearest import threshold_clauses
 from exdbsql.engine.query.codegen.scans import ScanCompiler
 from exdbsql.engine.query.codegen.sets import SetCompiler
@@ -105,7 +105,7 @@ class StreamCompiler:
             case GroupingSets():
                 return self.sets.grouping_sets(plan, frame)
             case Gathered():
-                return self.sets.gathered_rows(plan)
+                return self.sets.gathered[plan.child]
             case Window():
                 return self.windows.stream(plan, frame)
         raise AssertionError(plan)
@@ -146,13 +146,6 @@ class StreamCompiler:
         frame.define(name, arguments, Frame(self.module), code)
         return f"{name}({', '.join(arguments)})"
 
-    def all_rows(self, table: str) -> str:
-        """The variable of a table's rows, a list that may be shared, made before the loops."""
-        return self.scans.all_rows(table)
-
-    def _key(self, key: Sequence[Expr], compiler: ExpressionCompiler) -> str:
-        return key_of(key, compiler)
-
     def fill(self, table: str, clauses: list[str], key: str, value: str, frame: Frame) -> None:
         """Lines that fill a hash table with lists of rows."""
         frame.add(f"{table} = defaultdict(list)")
@@ -185,11 +178,12 @@ class StreamCompiler:
         if plan.kind == "full":
             return self._full_join(plan, frame)
         left = self.stream(plan.left, frame, once=once)
-        if plan.kind == "inner" and (not left or _depends(plan.right, provided_rels(plan.left))):
+        is_dependent = not used_rels(plan.right).isdisjoint(provided_rels(plan.left))
+        if plan.kind == "inner" and (not left or is_dependent):
             keys = keys_as_conditions(plan)
             right = self._inner_loops(plan.right, frame)
             return left + right + self.conditions((*keys, *plan.conditions), frame)
-        if _depends(plan.right, provided_rels(plan.left)):
+        if is_dependent:
             return left + self._dependent_left(plan, frame)
         wanted = ""
         if plan.filters_right:
@@ -260,7 +254,7 @@ class StreamCompiler:
         """List the left side. Return the clauses over that list, and the variable of the set of its keys."""
         pattern = self.pattern(plan.left, frame)
         rows = frame.assign("rows_left", self.stored(plan.left, f"{_tuple(pattern)} {self.joined(left)}"))
-        loop, key = [f"for {pattern} in {rows}"], self._key(plan.left_keys, self.expressions(frame))
+        loop, key = [f"for {pattern} in {rows}"], key_of(plan.left_keys, self.expressions(frame))
         return loop, frame.assign("left_keys", f"{{{key} {self.joined(loop)}}}")
 
     def stored(self, plan: Plan, rows: str) -> str:
@@ -286,7 +280,7 @@ class StreamCompiler:
         else:
             found = build(self.module.root)
         if plan.right_keys:
-            key = self.iterable(self._key(plan.left_keys, self.expressions(frame)), plan.left_keys, frame)
+            key = self.iterable(key_of(plan.left_keys, self.expressions(frame)), plan.left_keys, frame)
             found = f"{found}.get({key})" if _matches_one(plan) else f"{found}.get({key}, EMPTY)"
         return found, self.pattern(plan.right, frame)
 
@@ -299,16 +293,16 @@ class StreamCompiler:
         spills = self.rows.spilling.applies(plan.right)
         clauses = self.stream(plan.right, inner, once=bool(wanted) or spills)
         if wanted:
-            clauses = [*clauses, f"if ({self._key(plan.right_keys, self.expressions(inner))}) in {wanted}"]
+            clauses = [*clauses, f"if ({key_of(plan.right_keys, self.expressions(inner))}) in {wanted}"]
         frame.env.update({rel: inner.env[rel] for rel in provided_rels(plan.right)})
         pattern = self.pattern(plan.right, inner)
         rows = f"{_tuple(pattern)} {self.joined(clauses)}"
         if not plan.right_keys:
             is_lazy = plan.right in self.module.pipelined
             made = f"{self.module.bind('Spool', Spool)}({rows})" if is_lazy else self.stored(plan.right, rows)
-            return _only_loop(clauses, pattern) or place.assign("rows_right", made)
+            return only_loop(clauses, pattern) or place.assign("rows_right", made)
         table = self.module.name("hash_" + self.module.label(pattern.split(",")[0]))
-        key = self._key(plan.right_keys, self.expressions(inner))
+        key = key_of(plan.right_keys, self.expressions(inner))
         if spills:
             pairs, width = f"(({key}, {_tuple(pattern)}) {self.joined(clauses)})", len(plan.right_keys)
             place.add(f"{table} = {self.rows.spilling.call(hash_table, pairs, width, _matches_one(plan))}")
@@ -326,10 +320,6 @@ class StreamCompiler:
         else:
             frame.add(f"for key in [k for k in {table} if None in k]:")
             frame.add(f"    del {table}[key]")
-
-    def widths(self, plan: Plan) -> list[int]:
-        """Widths of the relations that a stream provides, by relation number."""
-        return relation_widths(plan)
 
     def nulls(self, plan: Plan) -> str:
         """Source of one row of NULLs for each relation of a side, in a tuple."""
@@ -358,14 +348,14 @@ class StreamCompiler:
             frame.add(f"{pairs} = {self.rows.spilling.buffered(self.rows.spilling.call(full_hash_join, *arguments))}")
         else:
             frame.add(f"{pairs} = full_join({', '.join(arguments)})")
-        patterns = [p if "," not in p else f"({p})" for _, p in sides]
+        patterns = [_tuple(pattern) for _, pattern in sides]
         return [f"for {patterns[0]}, {patterns[1]} in {self.unlisted(pairs)}"]
 
     def _key_function(self, keys: Sequence[Expr], pattern: str, frame: Frame) -> str:
         if not keys:
             return "None"
         compiler = self.expressions(frame)
-        code = self._key(keys, compiler)
+        code = key_of(keys, compiler)
         tests = [f"{compiler.value(k)} is None" for k in keys if k.nullable] if len(keys) > 1 else []
         return self._function([pattern], f"None if {' or '.join(tests)} else {code}" if tests else code, frame)
 
@@ -393,15 +383,3 @@ def _matches_one(plan: Join) -> bool:
 
 def _tuple(pattern: str) -> str:
     return f"({pattern})" if "," in pattern else pattern
-
-
-def _only_loop(clauses: list[str], pattern: str) -> str | None:
-    """The iterable of a stream that is nothing but one loop over a variable."""
-    if len(clauses) == 1 and clauses[0].startswith(f"for {pattern} in "):
-        rest = clauses[0].removeprefix(f"for {pattern} in ")
-        return rest if rest.isidentifier() else None
-    return None
-
-
-def _depends(plan: Plan, rels: frozenset[int]) -> bool:
-    return bool(used_rels(plan) & rels)

@@ -14,7 +14,7 @@ from exdbsql.engine.query.codegen.column_scan import column_scan, enter
 from exdbsql.engine.query.codegen.deferral import computed_once, computed_per_settings, must_wait
 from exdbsql.engine.query.codegen.index_reads import key_of
 from exdbsql.engine.query.codegen.memo import remembered
-from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, indented
+from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, indented, only_loop
 from exdbsql.engine.query.ir.expressions import Exists, HasMatch, InSubquery, Quantified, RowSubquery, ScalarSubquery
 from exdbsql.engine.query.ir.plan import (
     RELATIONS,
@@ -151,8 +151,8 @@ class SubqueryCompiler:
         if self.rows.spilling.applies(plan):
             keys = f"({key} {self.rows.streams.joined(clauses)})"
             return place.assign("keys_of", self.rows.spilling.call(key_set, keys))
-        alone = clauses[0].removeprefix(f"for {key} in ") if len(clauses) == 1 else ""
-        keys = f"set({alone})" if alone.isidentifier() else f"{{{key} {self.rows.streams.joined(clauses)}}}"
+        alone = only_loop(clauses, key)
+        keys = f"set({alone})" if alone else f"{{{key} {self.rows.streams.joined(clauses)}}}"
         made = place.assign("keys_of", keys)
         if len(plan.exprs) == 1 and plan.exprs[0].nullable:
             place.add(f"{made}.discard(None)")
@@ -171,13 +171,6 @@ class SubqueryCompiler:
         if expr.plan in self.module.pipelined:
             return self.membership(expr, compiler)
         return f"({key_of(expr.args, compiler)} in {self.value_set(expr, compiler)}.values)"
-
-    def membership_false(self, expr: InSubquery, compiler: ExpressionCompiler) -> str | None:
-        """Whether IN is FALSE, for one argument that is never NULL; None for others."""
-        if len(expr.args) > 1 or expr.args[0].nullable:
-            return None
-        values = self.value_set(expr, compiler)
-        return f"({compiler.value(expr.args[0])} not in {values}.values and not {values}.has_null)"
 
     def value_set(self, expr: InSubquery | HasMatch, compiler: ExpressionCompiler) -> str:
         """The set of a subquery's values, as a ValueSet or a RowSet."""

@@ -14,9 +14,9 @@ if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler
 
 
-def top_rows(compiler: RowsCompiler, plan: Sort, count: str, keys: str, frame: Frame) -> str:
+def top_rows(compiler: RowsCompiler, plan: Sort, count: str, frame: Frame) -> str:
     """Return the source of the first `count` rows of a sort."""
-    project = plan.child
+    project, keys = plan.child, compiler.order_keys(plan.keys)
     if isinstance(project, Project):
         if clauses := nearest_clauses(compiler.streams, plan, count, frame):
             rows = f"[{compiler.element(project, frame)} {compiler.streams.joined(clauses)}]"

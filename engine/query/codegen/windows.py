@@ -5,19 +5,17 @@ A plain table scan is processed as column lists. Other inputs are materialized f
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from itertools import count
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.query.codegen.aggregates import null_tested
-from exdbsql.engine.query.codegen.column_scan import MOST_COLUMNS, ColumnScan, column_lists, column_scan, enter
+from exdbsql.engine.query.codegen.aggregates import list_template, null_tested
+from exdbsql.engine.query.codegen.column_scan import MOST_COLUMNS, column_lists, column_scan, enter
 from exdbsql.engine.query.codegen.harmless import is_harmless
 from exdbsql.engine.query.codegen.index_reads import key_of
-from exdbsql.engine.query.codegen.module import Frame, Module, indented
+from exdbsql.engine.query.codegen.module import Frame, Module, indented, only_loop
 from exdbsql.engine.query.codegen.routine_calls import aggregate_function
 from exdbsql.engine.query.codegen.yield_points import YIELD_CLAUSE
-from exdbsql.engine.query.functions.aggregates import find_aggregate
 from exdbsql.engine.query.functions.user_aggregates import UserAggregateRunner
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, Param
 from exdbsql.engine.query.ir.plan import (
@@ -37,11 +35,9 @@ from exdbsql.engine.query.library.growing_aggregates import GROWING, Growing
 from exdbsql.engine.query.rules.ordering.window_order import lookahead
 from exdbsql.engine.query.runtime.ordered_rows import growing_prefixes
 from exdbsql.engine.query.runtime.spilling.hashing import by_partition
-from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:
-    from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
     from exdbsql.engine.query.codegen.streams import StreamCompiler
 
 _OF_FRAMES = ("first_value", "last_value", "nth_value")
@@ -63,10 +59,13 @@ class WindowCompiler:
             return self._numbered(plan, frame)
         if self.streams.rows.spilling.applies(plan.child) and (keys := _common_partition(plan)):
             return self._by_partition(plan, keys, frame)
-        source = _Rows.of(self, plan.child, frame)
-        columns = self._columns(plan, source)
-        target = self.streams.variable(plan.rel, "window", frame)
-        return [f"for {source.row}, {target} in zip({source.rows}, zip({', '.join(columns)}))"]
+        streams = self.streams
+        clauses, pattern = streams.stream(plan.child, frame), streams.pattern(plan.child, frame)
+        row = f"({pattern})" if "," in pattern else pattern or "_"
+        if not (rows := only_loop(clauses, pattern or "_")):
+            rows = frame.assign("window_rows", f"[{row if pattern else None} {streams.joined(clauses)}]")
+        columns = self._columns(plan, _Source(streams, frame, f"for {row} in {rows}", rows))
+        return [f"for {row}, {streams.variable(plan.rel, 'window', frame)} in zip({rows}, zip({', '.join(columns)}))"]
 
     def _by_partition(self, plan: Window, keys: Sequence[Expr], frame: Frame) -> list[str]:
         """Clauses that compute the functions for a few values of `keys` at a time."""
@@ -74,8 +73,7 @@ class WindowCompiler:
         clauses = streams.stream(plan.child, frame, once=True)
         row, name, rows = f"({streams.pattern(plan.child, frame)})", module.name("windows"), module.name("partition")
         pairs = f"(({key_of(keys, streams.expressions(frame))}, {row}) {streams.joined(clauses)})"
-        source = _Rows(self, body := Frame(module, [], frame.env))
-        source.rows, source.row, source.size = rows, row, f"len({rows})"
+        source = _Source(streams, body := Frame(module, [], frame.env), f"for {row} in {rows}", rows)
         frame.define(name, [rows], body, f"zip({', '.join(self._columns(plan, source))})")
         results = frame.assign("results", streams.rows.spilling.call(by_partition, pairs, name))
         return [f"for {row}, {streams.variable(plan.rel, 'window', frame)} in iter({results})"]
@@ -100,8 +98,7 @@ class WindowCompiler:
         prefixes = f"{module.bind('growing_prefixes', growing_prefixes)}({', '.join([pairs, *offsets])})"
         name, rows, start, stop = map(module.name, ("windows", "prefix", "start", "stop"))
         body = Frame(module, [], frame.env)
-        source = _Rows(self, body)
-        source.rows, source.row, source.size = rows, row, f"len({rows})"
+        source = _Source(streams, body, f"for {row} in {rows}", rows)
         results = body.assign("results", f"list(zip({', '.join(self._columns(plan, source))}))[{start}:{stop}]")
         body.add(f"yield from zip({rows}[{start}:{stop}], {results})")
         if plan.run_condition is not None:
@@ -110,20 +107,35 @@ class WindowCompiler:
         frame.define(name, [], Frame(module, loop), "None")
         return [f"for {row}, {target} in {name}()"]
 
-    def over_columns(self, plan: Window, wanted: Sequence[Expr], frame: Frame) -> WindowColumns | None:
-        """The rows as columns, where `wanted` needs nothing but columns of a whole table and values of the functions."""
+    def over_columns(self, plan: Window, wanted: Sequence[Expr], frame: Frame) -> str | None:
+        """Source of the output rows, if `wanted` needs only columns of a whole table and values of the functions."""
         found = column_scan(self.module, plan.child, (*wanted, plan.calls), MOST_COLUMNS + len(plan.calls))
         if found is None or found.scan.filters:
             return None
         if any(isinstance(part, Plan) and plan.rel in used_rels(part) for part in walk(tuple(wanted))):
             return None  # A subquery takes whole rows.
-        source = _Columns(self, found, frame)
+        inner = Frame(self.module, frame.lines, dict(frame.env), dict(frame.columns))
+        (loop,), variables = enter(found, inner)
+        stored = column_lists(found, inner)
+        source = _Source(self.streams, inner, loop, stored[0])
+        source.lists.update(zip(variables, stored, strict=True))
+        keys = [(found.scan.rel, at) for at in found.positions]
         used = {(e.rel, e.index) for e in walk(tuple(wanted)) if isinstance(e, Column)}
-        lists = {key: name for key, name in source.lists_by_column().items() if key in used}
+        lists = {key: name for key, name in zip(keys, stored, strict=True) if key in used}
         for i, name in enumerate(self._columns(plan, source)):
             if (plan.rel, i) in used or not used:
                 lists[plan.rel, i] = name
-        return WindowColumns(lists)
+        return self._projected(lists, wanted, frame)
+
+    def _projected(self, lists: dict[tuple[int, int], str], wanted: Sequence[Expr], frame: Frame) -> str:
+        """Source of the output rows, given the variables of lists by the relation and position of their column."""
+        bare = [lists[e.rel, e.index] for e in wanted if isinstance(e, Column) and (e.rel, e.index) in lists]
+        if len(bare) == len(wanted):
+            return f"list(zip({', '.join(bare)}))"
+        variables = {key: self.module.name("value") for key in lists}
+        inner = Frame(self.module, frame.lines, dict(frame.env), frame.columns | variables)
+        loop = f"for {', '.join(variables.values())}, in zip({', '.join(lists.values())})"
+        return f"[{self.streams.rows.tuple_of(wanted, inner)} {self.streams.joined([loop])}]"
 
     def _columns(self, plan: Window, source: _Source) -> list[str]:
         """The variables of the lists of the functions' values."""
@@ -137,36 +149,19 @@ class WindowCompiler:
         return columns
 
 
-@lazy_dataclass(frozen=True)
-class WindowColumns:
-    """The variables of lists, by relation and position of their column."""
+class _Source:
+    """The rows below a window, and how to get lists of values over them.
 
-    lists: dict[tuple[int, int], str]
+    Attributes:
+        loop: the clause that walks over the rows.
+        size: source of their number, which is the length of the list `rows`.
+        lists: the variables of the lists that exist, by the source of their values.
+    """
 
-    def bare(self, wanted: Sequence[Expr]) -> list[str] | None:
-        """The column lists for `wanted`, if it consists only of columns."""
-        columns = [e for e in wanted if isinstance(e, Column) and (e.rel, e.index) in self.lists]
-        return [self.lists[e.rel, e.index] for e in columns] if len(columns) == len(wanted) else None
-
-    def enter(self, frame: Frame) -> list[str]:
-        """Return the loop clause and register its variables in `frame`."""
-        variables = {key: frame.module.name("value") for key in self.lists}
-        frame.columns.update(variables)
-        return [f"for {', '.join(variables.values())}, in zip({', '.join(self.lists.values())})"]
-
-
-class _Source(ABC):
-    """The rows below a window, and how to get lists of values over them; `size` is source of their number."""
-
-    def __init__(self, compiler: WindowCompiler, frame: Frame) -> None:
-        self.streams = compiler.streams
-        self.frame = frame
-        self.size = ""
-        self._lists: dict[str, str] = {}
-
-    @abstractmethod
-    def loop(self) -> str:
-        """The clause that walks over the rows."""
+    def __init__(self, streams: StreamCompiler, frame: Frame, loop: str, rows: str) -> None:
+        self.frame, self.expressions = frame, streams.expressions(frame)
+        self.loop, self.size = loop, f"len({rows})"
+        self.lists: dict[str, str] = {}
 
     def values(self, expr: Expr) -> str:
         """The variable of the list of an expression's values."""
@@ -175,63 +170,10 @@ class _Source(ABC):
 
     def made(self, code: str, wish: str, *parts: object) -> str:
         """The variable of the list of what source of an expression gives for each row; the same list where `parts`, what it is of, allow."""
-        found = self._lists.get(code) if is_harmless(parts) else None
+        found = self.lists.get(code) if is_harmless(parts) else None
         if found is None:
-            found = self._lists[code] = self.frame.assign(wish, f"[{code} {self.loop()} {YIELD_CLAUSE}]")
+            found = self.lists[code] = self.frame.assign(wish, f"[{code} {self.loop} {YIELD_CLAUSE}]")
         return found
-
-    @property
-    def expressions(self) -> ExpressionCompiler:
-        """A compiler of expressions over a row."""
-        return self.streams.expressions(self.frame)
-
-
-class _Rows(_Source):
-    """Rows in a list."""
-
-    rows: str
-    row: str
-
-    @classmethod
-    def of(cls, compiler: WindowCompiler, child: Plan, frame: Frame) -> _Rows:
-        """The rows of a stream, gathered."""
-        found = cls(compiler, frame)
-        clauses = compiler.streams.stream(child, frame)
-        pattern = compiler.streams.pattern(child, frame) or "_"
-        found.row = f"({pattern})" if "," in pattern else pattern
-        source = clauses[0].removeprefix(f"for {pattern} in ") if len(clauses) == 1 else ""
-        if source.isidentifier():
-            found.rows = source
-        else:
-            row = found.row if pattern != "_" else "None"
-            found.rows = frame.assign("window_rows", f"[{row} {compiler.streams.joined(clauses)}]")
-        found.size = f"len({found.rows})"
-        return found
-
-    def loop(self) -> str:
-        """The clause that walks over the rows."""
-        return f"for {self.row} in {self.rows}"
-
-
-class _Columns(_Source):
-    """All rows of a table, as the lists of some of its columns."""
-
-    def __init__(self, compiler: WindowCompiler, found: ColumnScan, frame: Frame) -> None:
-        super().__init__(compiler, Frame(frame.module, frame.lines, dict(frame.env), dict(frame.columns)))
-        clauses, variables = enter(found, self.frame)
-        self._loop = clauses[0]
-        lists = column_lists(found, self.frame)
-        self._lists = dict(zip(variables, lists, strict=True))
-        self._positions = {(found.scan.rel, i): name for i, name in zip(found.positions, lists, strict=True)}
-        self.size = f"len({lists[0]})"
-
-    def loop(self) -> str:
-        """The clause that walks over the rows."""
-        return self._loop
-
-    def lists_by_column(self) -> dict[tuple[int, int], str]:
-        """The variables of the lists, by relation and position of their column."""
-        return self._positions
 
 
 class _Ordering:
@@ -278,9 +220,7 @@ class _Ordering:
         marked = f"{self.name}.{call.name}({values}, {offsets}, [...] * {self.source.size})"
         found, one = self.frame.assign("marked", f"iter({marked})"), self.module.name("value")
         code = f"({self.expressions.value(call.args[2])}) if {one} is ... else {one}"
-        return self.frame.assign(
-            call.name, f"[{code} {self.source.loop()} {YIELD_CLAUSE} for {one} in [next({found})]]"
-        )
+        return self.frame.assign(call.name, f"[{code} {self.source.loop} {YIELD_CLAUSE} for {one} in [next({found})]]")
 
     def _call(self, call: WindowCall) -> str:
         if call.aggregate is not None:
@@ -304,13 +244,7 @@ class _Ordering:
     def _aggregate(self, call: WindowCall, aggregate: AggregateCall) -> str:
         if any(a.known_type.name == NUMERIC.name for a in aggregate.args):
             self.module.numeric = True
-        template = aggregate.template
-        if aggregate.machine is not None:
-            template = f"{aggregate_function(self.expressions, aggregate)}({{0}})"
-        if not template:
-            function = find_aggregate(aggregate.name, aggregate.args[0].type if aggregate.args else None)
-            assert function is not None
-            template = function.template
+        template = list_template(aggregate, self.expressions)
         direct = [self.expressions.value(d) for d in aggregate.direct]
         kind = "count" if aggregate.name == "count" else template.partition("(")[0]
         if ", True)" in template:
