@@ -50,7 +50,6 @@ class Lookups(PartitionLookups, ObjectFunctions):
 
     def __init__(self, source: CatalogSource) -> None:
         super().__init__(source)
-        self._names = source.names
         self._shown: dict[str, Mapping[int, str]] = {}
         self._visible_relations: dict[int, bool] = {}
 
@@ -163,7 +162,7 @@ class Lookups(PartitionLookups, ObjectFunctions):
         """The rule of a view."""
         for name in self._source.about(oid).queries:
             if self._source.oid_of.rule(name) == oid:
-                view = self._names.shown(name) if pretty else self._names.qualified(name)
+                view = self.names.shown(name) if pretty else self.names.qualified(name)
                 return f'CREATE RULE "_RETURN" AS\n    ON SELECT TO {view} DO INSTEAD {self._source.query_sql(name)}'
         return None
 
@@ -203,7 +202,7 @@ class Lookups(PartitionLookups, ObjectFunctions):
         owner = self.relation(table), column
         return next(
             (
-                self._names.qualified(s.name)
+                self.names.qualified(s.name)
                 for s in self._source.dictionary.sequences_of(owner[0])
                 if s.owned_by == owner
             ),
@@ -213,7 +212,7 @@ class Lookups(PartitionLookups, ObjectFunctions):
     def pg_table_is_visible(self, oid: int) -> bool | None:
         """Whether the search path finds a relation."""
         if oid not in self._visible_relations and (name := self.relation(oid)):
-            self._visible_relations[oid] = self._names.is_visible(name)
+            self._visible_relations[oid] = self.names.is_visible(name)
         return self._visible_relations.get(oid)
 
     def pg_type_is_visible(self, oid: int) -> bool | None:
@@ -221,13 +220,13 @@ class Lookups(PartitionLookups, ObjectFunctions):
         if oid in STANDARD_DOMAIN_NAMES:
             return False
         if (system := system_row_types().get(oid)) is not None:
-            return self._names.is_visible(self._names.stored(system))
+            return self.names.is_visible(self.names.stored(system))
         source = self._source.about(oid)
-        own = (self._names.is_visible(name) for name in source.types if oid in self._source.oid_of.user_types(name))
+        own = (self.names.is_visible(name) for name in source.types if oid in self._source.oid_of.user_types(name))
         relations = (*source.tables, *source.views)
-        of_rows = (self._names.is_visible(name) for name in relations if oid in self._source.oid_of.row_types(name))
+        of_rows = (self.names.is_visible(name) for name in relations if oid in self._source.oid_of.row_types(name))
         registered = (
-            folder is None or not self._names.qualifier(folder, t.name)
+            folder is None or not self.names.qualifier(folder, t.name)
             for t, folder in source.registered_types.items()
             if oid and oid in (t.oid, t.array_oid)
         )
@@ -313,7 +312,7 @@ class Lookups(PartitionLookups, ObjectFunctions):
         for name in {"", *known.databases}:
             if database in (
                 self._source.oid_of.database(name),
-                name or self._names.path.default_database or transaction.database_name,
+                name or self.names.path.default_database or transaction.database_name,
             ):
                 tables = [table for table in known.tables if split_name(table)[0] == name]
                 return sum(size(transaction, t) or 0 for t in tables for size in (sizes.table_bytes, sizes.index_bytes))

@@ -50,7 +50,6 @@ class ObjectNames:
     def __init__(self, source: CatalogSource) -> None:
         self._source = source
         self.names = source.names
-        self._members: dict[str, list[_Member]] = {}
         self._oids: dict[tuple[str, str], int] = {}
         self._texts: dict[tuple[str, int], str] = {}
 
@@ -188,7 +187,7 @@ class ObjectNames:
 
     def _member_name(self, kind: str, oid: int) -> str | None:
         catalog = "pg_collation" if kind == "regcollation" else "pg_operator"
-        found = next((one for one in self._members_of(catalog) if one.oid == oid), None)
+        found = next((one for one in self._source.once(_members, catalog) if one.oid == oid), None)
         if found is None:
             return None
         visible = self._visible(catalog, (found.name,))
@@ -202,17 +201,19 @@ class ObjectNames:
         """What ``[schema.]name`` can mean. Of two members with equal operands, the path hides the later."""
         if len(parts) > 1 and not self.names.has_schema(parts[-2]):
             raise missing_schema(parts[-2])
-        path, named = self.names.searched, [one for one in self._members_of(catalog) if one.name == parts[-1]]
+        path, named = (
+            self.names.searched,
+            [one for one in self._source.once(_members, catalog) if one.name == parts[-1]],
+        )
         found: dict[tuple[int, ...], _Member] = {}
         for schema in parts[-2:-1] or (path if "pg_catalog" in path else ("pg_catalog", *path)):
             found = {one.operands: one for one in named if one.namespace == self._source.namespace_oid(schema)} | found
         return list(found.values())
 
-    def _members_of(self, catalog: str) -> list[_Member]:
-        if catalog not in self._members:
-            rows = map(itemgetter(*_MEMBER_COLUMNS[catalog]), named_rows(catalog, self._source))
-            self._members[catalog] = [_Member(oid, name, schema, tuple(rest)) for oid, name, schema, *rest in rows]
-        return self._members[catalog]
+
+def _members(source: CatalogSource, catalog: str) -> list[_Member]:
+    rows = map(itemgetter(*_MEMBER_COLUMNS[catalog]), named_rows(catalog, source))
+    return [_Member(oid, name, schema, tuple(rest)) for oid, name, schema, *rest in rows]
 
 
 def _key_of(oid_by_name: Mapping[str, int], oid: int) -> str | None:
