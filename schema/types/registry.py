@@ -48,6 +48,17 @@ class BinaryForm(NamedTuple):
     decode: Callable[..., Any]
     has_text: bool = False
 
+    @staticmethod
+    def versioned_text(read: Callable[[str], Any]) -> "BinaryForm":
+        """The format in which the version number 1 precedes the text."""
+
+        def decode(data: bytes, encoding: str = "utf-8") -> Any:
+            if not data.startswith(b"\1"):
+                raise ValueError(data[:1])
+            return read(data[1:].decode(encoding))
+
+        return BinaryForm(lambda value, encoding="utf-8": b"\1" + str(value).encode(encoding), decode, has_text=True)
+
 
 class LengthModifier(NamedTuple):
     """The number in parentheses after a type's name. It becomes `SqlType.length`, and it is the type's typmod.

@@ -5,6 +5,7 @@ without a dictionary. Text inside that format is stored as UTF-8, and sent in th
 """
 
 from dataclasses import dataclass
+from functools import total_ordering
 from typing import Any
 
 from exdbsql.schema.errors import ProgrammingError
@@ -21,7 +22,7 @@ class TypedValue:
 
     @property
     def type_name(self) -> str:
-        """The name of its `TypeDefinition`."""
+        """The name of its `TypeDefinition`. A class of one type sets it as an attribute."""
         raise NotImplementedError  # abstract: each subclass defines it
 
     def byte_size(self) -> int:
@@ -34,7 +35,7 @@ class TypedValue:
 
     def to_python(self) -> Any:
         """The value that the Python driver returns. The type's `coerce` must accept it."""
-        return self
+        return str(self)
 
     def sort_key(self) -> Any:
         """Plain SQL values, or tuples of them, that compare as this value does. Every type with an order defines it.
@@ -46,6 +47,16 @@ class TypedValue:
     def distribution_key(self) -> Any:
         """Plain SQL values that are equal if the values are equal. Writes from Dask hash them to choose a node."""
         return str(self)
+
+
+@total_ordering
+class OrderedByKey(TypedValue):
+    """A value that has no faster comparison than that of its `sort_key`."""
+
+    __slots__ = ()
+
+    def __lt__(self, other: object) -> bool:
+        return self.sort_key() < other.sort_key() if isinstance(other, type(self)) else NotImplemented
 
 
 class Unordered(TypedValue):
@@ -71,10 +82,6 @@ class CanonicalText(Unordered):
     def type_name(self) -> str:
         """`name`."""
         return self.name
-
-    def to_python(self) -> str:
-        """The text."""
-        return self.text
 
     def __str__(self) -> str:
         return self.text

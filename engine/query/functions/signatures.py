@@ -82,10 +82,14 @@ class Function:
         result: Result,
         function: Callable[..., Any],
         setting: DeclaredSetting | None = None,
+        with_txn: bool = False,
         **more: Any,
     ) -> Function:
-        """An overload that calls `function`. With a `setting`, it is stable and passes the value as a last argument."""
-        passed = [f"{{{i}}}" for i in range(len(args))]
+        """An overload that calls `function`. With a `setting`, it is stable and passes the value as a last argument.
+
+        `with_txn` passes the transaction first.
+        """
+        passed = ["txn"] * with_txn + [f"{{{i}}}" for i in range(len(args))]
         names: tuple[tuple[str, Any], ...] = (("called", function),)
         if setting is not None:
             passed.append("setting(txn)")

@@ -7,6 +7,7 @@ from typing import Final
 
 from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
 from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.engine.query.runtime.text import substring
 from exdbsql.extensions.bit_strings.types import Bits, check_length
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
@@ -16,7 +17,6 @@ from exdbsql.schema.values.conversion import out_of_range
 BIT: Final = SqlType("bit")
 VARBIT: Final = SqlType("bit varying")
 
-_SUBSTRING_ERROR: Final = "22011"
 _BITWISE: Final = (("&", "bit_and", and_), ("|", "bit_or", or_), ("#", "bit_xor", xor))
 
 
@@ -35,9 +35,7 @@ def _shift_left(value: Bits, count: int) -> Bits:
 
 
 def _substring(value: Bits, start: int, count: int | None = None) -> Bits:
-    if count is not None and count < 0:
-        raise DataError("negative substring length not allowed", sqlstate=_SUBSTRING_ERROR)
-    return Bits(value.digits[max(start - 1, 0) : None if count is None else max(start - 1 + count, 0)])
+    return Bits(substring(value.digits, start, count))
 
 
 def _overlay(value: Bits, placed: Bits, start: int, count: int | None = None) -> Bits:

@@ -29,6 +29,8 @@ class Bits(TypedValue):
 
     digits: str
 
+    type_name = "bit varying"
+
     @classmethod
     def of_number(cls, number: int, length: int) -> "Bits":
         """The lowest `length` bits of a number in two's complement."""
@@ -38,13 +40,6 @@ class Bits(TypedValue):
     def number(self) -> int:
         """The bits as an unsigned number."""
         return int(self.digits or "0", 2)
-
-    @property
-    def type_name(self) -> str:
-        return "bit varying"
-
-    def to_python(self) -> str:
-        return self.digits
 
     def sort_key(self) -> str:
         return self.digits

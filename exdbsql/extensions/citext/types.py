@@ -29,19 +29,11 @@ class Citext(TypedValue):
     """A text that keeps its spelling, and compares by its lower case."""
 
     __slots__ = ("key", "text")
+    type_name = "citext"
 
     def __init__(self, text: str) -> None:
         key = folded(text)
         self.text, self.key = text, text if key == text else key
-
-    @property
-    def type_name(self) -> str:
-        """``citext``."""
-        return "citext"
-
-    def to_python(self) -> str:
-        """The text."""
-        return self.text
 
     def distribution_key(self) -> str:
         """The lower case."""

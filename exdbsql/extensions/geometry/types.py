@@ -31,9 +31,6 @@ class _Shape(Unordered):
     def type_name(self) -> str:
         return type(self).__name__.lower()
 
-    def to_python(self) -> str:
-        return str(self)
-
 
 @dataclass(frozen=True, slots=True)
 class Point(_Shape):

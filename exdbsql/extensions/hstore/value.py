@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Iterable
-from functools import total_ordering
 from itertools import accumulate
 from struct import Struct
 from typing import Any, Final
@@ -12,7 +11,7 @@ from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.json_text import ordered
-from exdbsql.schema.values.typed_value import TypedValue
+from exdbsql.schema.values.typed_value import OrderedByKey
 
 Pair = tuple[str, str | None]
 
@@ -27,8 +26,7 @@ _END: Final = re.compile(rf"{_GAP}\Z")
 _ESCAPED: Final = re.compile(r"\\(.)", re.DOTALL)
 
 
-@total_ordering
-class Hstore(TypedValue):
+class Hstore(OrderedByKey):
     """Text values or NULLs by text keys.
 
     Attributes:
@@ -36,6 +34,7 @@ class Hstore(TypedValue):
     """
 
     __slots__ = ("pairs",)
+    type_name = "hstore"
 
     def __init__(self, pairs: dict[str, str | None]) -> None:
         self.pairs = pairs
@@ -87,11 +86,6 @@ class Hstore(TypedValue):
         """The keys and values in turn."""
         return [text for pair in yielding(self.pairs.items()) for text in pair]
 
-    @property
-    def type_name(self) -> str:
-        """``hstore``."""
-        return "hstore"
-
     def byte_size(self) -> int:
         """The approximate size."""
         return sum(8 + len(key) + len(value or "") for key, value in self.pairs.items())
@@ -117,9 +111,6 @@ class Hstore(TypedValue):
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Hstore) and self.pairs == other.pairs
-
-    def __lt__(self, other: "Hstore") -> bool:
-        return self.sort_key() < other.sort_key() if isinstance(other, Hstore) else NotImplemented
 
     def __hash__(self) -> int:
         return hash(tuple(self.pairs.items()))

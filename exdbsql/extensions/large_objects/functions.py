@@ -142,8 +142,7 @@ def _function(name: str, args: tuple[SqlType, ...], result: SqlType, function: C
             raise NotSupportedError(f"{name} outside a session is not supported")
         return function(txn, *arguments)
 
-    slots = ", ".join(f"{{{at}}}" for at in range(len(args)))
-    return Function(name, args, result, f"called(txn, {slots})", names=(("called", call),), volatility="volatile")
+    return Function.by(name, args, result, call, with_txn=True, volatility="volatile")
 
 
 MODULE: Final = Module(

@@ -85,7 +85,7 @@ MODULE: Final = Module(
         *(Function.by("subpath", (LTREE, INTEGER, *more), LTREE, _subpath) for more in ((), (INTEGER,))),
         *(Function.by("index", (LTREE, LTREE, *more), INTEGER, _index) for more in ((), (INTEGER,))),
         Function.by("text2ltree", (TEXT,), LTREE, Ltree.parse),
-        Function.by("ltree2text", (LTREE,), TEXT, Ltree.to_python),
+        Function.by("ltree2text", (LTREE,), TEXT, Ltree.__str__),
         Function.by("lca", (_PATHS,), LTREE, lambda paths: _common_ancestor(*_elements(paths)), nullable=True),
         *(
             Function.by("lca", (LTREE,) * n, LTREE, _common_ancestor, nullable=True)

@@ -14,8 +14,6 @@ from exdbsql.schema.values.conversion import Conversions
 from exdbsql.schema.values.typed_value import TypedValue
 
 _as_text: Final = text_conversions().coerce
-_VERSION: Final = b"\x01"
-"""In the binary format, it precedes the text."""
 
 
 def _definition(name: str, oid: int, read: Callable[[str], Any]) -> TypeDefinition:
@@ -26,18 +24,10 @@ def _definition(name: str, oid: int, read: Callable[[str], Any]) -> TypeDefiniti
             else read(_as_text(value))
         )
 
-    def encode(value: Any, encoding: str = "utf-8") -> bytes:
-        return _VERSION + str(value).encode(encoding)
-
-    def decode(data: bytes, encoding: str = "utf-8") -> Any:
-        if not data.startswith(_VERSION):
-            raise ValueError(data[:1])
-        return read(data[1:].decode(encoding))
-
     return TypeDefinition(
         name, name, oid, oid + 1, -1, "Uix", slots_size("key" if name == "ltree" else "text"),
         lambda _: Conversions(None, None, coerce, coerce, str), (name,),
-        io_prefix=f"{name}_", binary=BinaryForm(encode, decode, has_text=True), has_order=name == "ltree",
+        io_prefix=f"{name}_", binary=BinaryForm.versioned_text(read), has_order=name == "ltree",
     )  # fmt: skip
 
 

@@ -40,6 +40,7 @@ class Ltree(TypedValue):
     """In `key`, a space ends each label. Keys then sort as paths do, and begin with the keys of their ancestors."""
 
     __slots__ = ("key",)
+    type_name = "ltree"
 
     def __init__(self, labels: Sequence[str]) -> None:
         check_levels(len(labels))
@@ -57,15 +58,6 @@ class Ltree(TypedValue):
     def labels(self) -> list[str]:
         """The labels, from the root on."""
         return self.key.split()
-
-    @property
-    def type_name(self) -> str:
-        """``ltree``."""
-        return "ltree"
-
-    def to_python(self) -> str:
-        """The text."""
-        return str(self)
 
     def sort_key(self) -> str:
         return self.key

@@ -21,12 +21,7 @@ class Lsn(TypedValue):
 
     position: int
 
-    @property
-    def type_name(self) -> str:
-        return NAME
-
-    def to_python(self) -> str:
-        return str(self)
+    type_name = NAME
 
     def sort_key(self) -> tuple[int, int]:
         return divmod(self.position, 2**32)

@@ -78,6 +78,9 @@ class Extent(TypedValue):
         """``[)``, ``[]``, ``()`` or ``(]``."""
         return ("[" if self.start[2:] == (0,) else "(") + ("]" if self.end[2:] == (1,) else ")")
 
+    def to_python(self) -> Extent:
+        return self
+
     def distribution_key(self) -> Any:
         return tuple(one for part in self.parts for one in (part.lower, part.upper, part.bounds))
 

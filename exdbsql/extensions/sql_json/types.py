@@ -13,9 +13,6 @@ from exdbsql.schema.values.typed_value import CanonicalText
 
 NAME: Final = "jsonpath"
 
-_VERSION: Final = b"\x01"
-"""In the binary format, it precedes the text."""
-
 
 def _coerce(value: Any) -> CanonicalText | None:
     if value is None or (isinstance(value, CanonicalText) and value.name == NAME):
@@ -27,19 +24,9 @@ def _coerce(value: Any) -> CanonicalText | None:
     return CanonicalText(NAME, check_text(canonical_path(value)))
 
 
-def _encode(value: CanonicalText, encoding: str = "utf-8") -> bytes:
-    return _VERSION + value.text.encode(encoding)
-
-
-def _decode(data: bytes, encoding: str = "utf-8") -> CanonicalText | None:
-    if not data.startswith(_VERSION):
-        raise ValueError(data[:1])
-    return _coerce(data[1:].decode(encoding))
-
-
 TYPES: Final = (
     TypeDefinition(
         NAME, NAME, 4072, 4073, -1, "Uix", slots_size("text"), lambda _: Conversions(None, None, _coerce, _coerce, str),
-        (NAME,), io_prefix="jsonpath_", binary=BinaryForm(_encode, _decode, has_text=True), has_order=False,
+        (NAME,), io_prefix="jsonpath_", binary=BinaryForm.versioned_text(_coerce), has_order=False,
     ),
 )  # fmt: skip

@@ -64,9 +64,6 @@ class SearchObject(TypedValue):
             raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT)
         return found
 
-    def to_python(self) -> str:
-        return self.name
-
     def sort_key(self) -> int:
         return self.oid
 
@@ -85,15 +82,12 @@ class Dictionary(SearchObject):
     language: str | None = None
 
     KIND = "dictionary"
+    type_name = "regdictionary"
 
     @classmethod
     def candidates(cls) -> Iterator[Any]:
         yield from DICTIONARIES
         yield from filter(None, (manifest.load("dictionary", "DICTIONARY") for manifest in manifests()))
-
-    @property
-    def type_name(self) -> str:
-        return "regdictionary"
 
 
 @dataclass(frozen=True, eq=False)
@@ -103,14 +97,11 @@ class Configuration(SearchObject):
     dictionaries: dict[Token, Dictionary]
 
     KIND = "configuration"
+    type_name = "regconfig"
 
     @classmethod
     def candidates(cls) -> Iterator[Any]:
         return iter(CONFIGURATIONS)
-
-    @property
-    def type_name(self) -> str:
-        return "regconfig"
 
 
 @cache

@@ -1,7 +1,7 @@
 """The casts, operators and functions of text search (PostgreSQL's manual, section 9.13)."""
 
 from collections.abc import Callable, Iterator
-from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.registry import Cast, CastContext, Module, Signature
@@ -41,17 +41,8 @@ QUERY: Final = SqlType("tsquery")
 CONFIGURATION: Final = SqlType("regconfig")
 DICTIONARY: Final = SqlType("regdictionary")
 _TEXTS: Final = array_of(TEXT)
-
-
-def _quick(name: str, args: tuple[SqlType, ...], result: SqlType, function: Callable[..., Any]) -> Function:
-    return Function.by(name, args, result, function, is_quick=True)
-
-
-def _querying(
-    name: str, args: tuple[SqlType, ...], result: SqlType, function: Callable[..., Any], **more: Any
-) -> Function:
-    made = Function.by(name, args, result, function, volatility="volatile", **more)
-    return replace(made, template=made.template.replace("(", "(txn, ", 1))
+_quick: Final = partial(Function.by, is_quick=True)
+_querying: Final = partial(Function.by, with_txn=True, volatility="volatile")
 
 
 def _configured(

@@ -6,14 +6,13 @@ A query is a flat sequence in postfix order. Every pass over it uses a stack, so
 import struct
 import zlib
 from collections.abc import Callable, Iterable, Sequence
-from functools import total_ordering
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from exdbsql.extensions.text_search.tsvector import MAX_BYTES, WEIGHTS, TsVector, checked_lexeme, quoted, too_large
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
-from exdbsql.schema.values.typed_value import TypedValue
+from exdbsql.schema.values.typed_value import OrderedByKey
 
 MAX_DISTANCE: Final = 16384
 MAX_NODES: Final = 100_000
@@ -102,8 +101,7 @@ def lexeme_order(lexeme: str) -> tuple[int, str]:
     return crc ^ 0x80000000, lexeme
 
 
-@total_ordering
-class TsQuery(TypedValue):
+class TsQuery(OrderedByKey):
     """A search condition. As in PostgreSQL, comparisons ignore the weights and prefix marks of operands.
 
     Attributes:
@@ -111,6 +109,7 @@ class TsQuery(TypedValue):
     """
 
     __slots__ = ("matcher", "nodes")
+    type_name = "tsquery"
 
     def __init__(self, nodes: Iterable[Node]) -> None:
         self.nodes = tuple(nodes)
@@ -150,13 +149,6 @@ class TsQuery(TypedValue):
                 parts.append(struct.pack("!BBh", 2, *node) if node.code == PHRASE else bytes([2, node.code]))
         return b"".join(parts)
 
-    @property
-    def type_name(self) -> str:
-        return "tsquery"
-
-    def to_python(self) -> str:
-        return str(self)
-
     def distribution_key(self) -> str:
         return " ".join(map(str, self._identity()))
 
@@ -186,9 +178,6 @@ class TsQuery(TypedValue):
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, TsQuery) and self._identity() == other._identity()
-
-    def __lt__(self, other: "TsQuery") -> bool:
-        return self.sort_key() < other.sort_key() if isinstance(other, TsQuery) else NotImplemented
 
     def __hash__(self) -> int:
         return hash(self._identity())

@@ -7,7 +7,7 @@ A *place* is a position with its weight in the two bits above it, as in the bina
 import re
 import struct
 from collections.abc import Iterable, Iterator, Mapping
-from functools import lru_cache, total_ordering
+from functools import lru_cache
 from itertools import pairwise
 from operator import add
 from typing import Any, Final
@@ -16,7 +16,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.conversion import shortened
-from exdbsql.schema.values.typed_value import TypedValue
+from exdbsql.schema.values.typed_value import OrderedByKey
 
 MAX_POSITION: Final = 0x3FFF
 MAX_PLACES: Final = 256
@@ -88,8 +88,7 @@ def _decoded_places(data: bytes) -> str:
     return "".join(map(chr, places))
 
 
-@total_ordering
-class TsVector(TypedValue):
+class TsVector(OrderedByKey):
     """Sorted, distinct lexemes with their places.
 
     Attributes:
@@ -98,6 +97,7 @@ class TsVector(TypedValue):
     """
 
     __slots__ = ("places", "words")
+    type_name = "tsvector"
 
     def __init__(self, words: str, places: str) -> None:
         self.words = words
@@ -155,15 +155,8 @@ class TsVector(TypedValue):
         lexemes = self.words.encode(encoding).split(b"\0")[1:-1]
         return len(lexemes).to_bytes(4) + b"".join(map(add, lexemes, map(_encoded_places, self.places.split("\0"))))
 
-    @property
-    def type_name(self) -> str:
-        return "tsvector"
-
     def byte_size(self) -> int:
         return len(self.words) + len(self.places)
-
-    def to_python(self) -> str:
-        return str(self)
 
     def lexemes(self) -> list[str]:
         """The lexemes in order."""
@@ -204,9 +197,6 @@ class TsVector(TypedValue):
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, TsVector) and self.words == other.words and self.places == other.places
-
-    def __lt__(self, other: "TsVector") -> bool:
-        return self.sort_key() < other.sort_key() if isinstance(other, TsVector) else NotImplemented
 
     def __hash__(self) -> int:
         return hash((self.words, self.places))

@@ -45,25 +45,13 @@ def _reference(name: str, oids: tuple[int, int], value_class: type[SearchObject]
     return _definition(name, oids, "Nip", 0, value_class, find, binary)
 
 
+def _document(name: str, oids: tuple[int, int], layout: str, size: Size, kind: Any, parse: Any) -> TypeDefinition:
+    return _definition(name, oids, layout, size, kind, parse, BinaryForm(kind.to_bytes, kind.from_bytes, has_text=True))
+
+
 TYPES: Final = (
-    _definition(
-        "tsvector",
-        (3614, 3643),
-        "Uix",
-        slots_size("words", "places"),
-        TsVector,
-        TsVector.parse,
-        BinaryForm(TsVector.to_bytes, TsVector.from_bytes, has_text=True),
-    ),
-    _definition(
-        "tsquery",
-        (3615, 3645),
-        "Uip",
-        slots_size("nodes"),
-        TsQuery,
-        parse_query,
-        BinaryForm(TsQuery.to_bytes, TsQuery.from_bytes, has_text=True),
-    ),
+    _document("tsvector", (3614, 3643), "Uix", slots_size("words", "places"), TsVector, TsVector.parse),
+    _document("tsquery", (3615, 3645), "Uip", slots_size("nodes"), TsQuery, parse_query),
     _reference("regconfig", (3734, 3735), Configuration),
     _reference("regdictionary", (3769, 3770), Dictionary),
 )

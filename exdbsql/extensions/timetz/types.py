@@ -2,7 +2,6 @@
 
 from dataclasses import dataclass
 from datetime import UTC, datetime, time, timedelta, timezone, tzinfo
-from functools import total_ordering
 from struct import Struct
 from typing import Any, Final
 
@@ -16,7 +15,7 @@ from exdbsql.schema.values.datetime_text import BadSpelling, read_zoned_time
 from exdbsql.schema.values.interval import MICROSECONDS_PER_DAY
 from exdbsql.schema.values.session_zone import in_session_zone, offset_text
 from exdbsql.schema.values.time_zones import localized
-from exdbsql.schema.values.typed_value import TypedValue
+from exdbsql.schema.values.typed_value import OrderedByKey
 
 NAME: Final = "time with time zone"
 SECOND: Final = 1_000_000
@@ -26,23 +25,20 @@ _OFFSET_LIMIT: Final = 16 * 3600
 _INVALID_TIME_ZONE_DISPLACEMENT: Final = "22009"
 
 
-@total_ordering
 @dataclass(frozen=True, slots=True)
-class TimeTz(TypedValue):
+class TimeTz(OrderedByKey):
     """A local time from 00:00 to 24:00, and its offset. The same instant in two zones gives two different values."""
 
     microseconds: int
     seconds_east: int
+
+    type_name = NAME
 
     def __post_init__(self) -> None:
         if not 0 <= self.microseconds <= MICROSECONDS_PER_DAY:
             raise DataError("time out of range", sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW)
         if abs(self.seconds_east) >= _OFFSET_LIMIT:
             raise DataError("time zone displacement out of range", sqlstate=_INVALID_TIME_ZONE_DISPLACEMENT)
-
-    @property
-    def type_name(self) -> str:
-        return NAME
 
     @property
     def utc_microseconds(self) -> int:
@@ -68,11 +64,6 @@ class TimeTz(TypedValue):
 
     def sort_key(self) -> tuple[int, int]:
         return self.utc_microseconds, -self.seconds_east
-
-    def __lt__(self, other: object) -> bool:
-        if not isinstance(other, TimeTz):
-            return NotImplemented
-        return self.sort_key() < other.sort_key()
 
     def __str__(self) -> str:
         seconds, fraction = divmod(self.microseconds, SECOND)

@@ -1,7 +1,8 @@
 """The functions on transaction IDs. Each has a name for ``xid8`` and an older one for ``bigint``."""
 
-from collections.abc import Callable, Iterator
-from typing import Any, Final
+from collections.abc import Iterator
+from functools import partial
+from typing import Final
 
 from exdbsql.engine.query.functions.coordination_functions import ask_ids
 from exdbsql.engine.query.functions.registry import Module
@@ -10,12 +11,7 @@ from exdbsql.extensions.transaction_ids.types import read_snapshot, snapshot_tex
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, TEXT, XID, XID8, SqlType
 from exdbsql.schema.values.typed_value import CanonicalText
 
-
-def _of_session(
-    name: str, args: tuple[SqlType, ...], result: SqlType, call: Callable[..., Any], **more: Any
-) -> Function:
-    template = "called(txn, {0})" if args else "called(txn)"
-    return Function(name, args, result, template, names=(("called", call),), **{"volatility": "stable", **more})
+_of_session: Final = partial(Function.by, with_txn=True, volatility="stable")
 
 
 def _is_visible(transaction_id: int, snapshot: CanonicalText) -> bool:

@@ -127,6 +127,9 @@ class AnyVector(TypedValue):
         """The stored elements."""
         return struct.unpack(f">{len(self.data) // self.WIDTH}{self.CODE}", self.data)
 
+    def to_python(self) -> Any:
+        return self
+
     def byte_size(self) -> int:
         """The approximate size."""
         return len(self.data) + 48
