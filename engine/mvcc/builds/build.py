@@ -6,6 +6,7 @@ had when the pass began, and a pass fails exactly if that new build would fail (
 """
 
 from abc import ABC, abstractmethod
+from collections.abc import Mapping
 from typing import Any, Protocol
 
 from exdbsql.engine.mvcc.base.derived_rows import Rows
@@ -59,6 +60,13 @@ class Delta:
     new_keys: list[Key]
     new_rows: list[Row]
 
+    @staticmethod
+    def between(former: Mapping[Key, Row | None], present: Mapping[Key, Row | None]) -> "Delta":
+        """Return the change of the keys in `former`."""
+        old = {key: row for key, row in former.items() if row is not None}
+        new = {key: row for key in former if (row := present.get(key)) is not None}
+        return Delta(list(old), list(old.values()), list(new), list(new.values()))
+
     @property
     def old(self) -> Rows:
         """The removed rows by key."""
@@ -93,15 +101,15 @@ class Build(ABC):
 
     def begin_pass(self, *, follows: bool = True) -> None:
         """Capture the rows of the next pass, while the source cannot change. Without `follows`, it is the only one."""
-        rows, journal = self.source.followed(), self._journal
-        if journal is None:
+        if (journal := self._journal) is None:
             self._journal = self.source.new_journal() if follows else None
             self.steps = self._first_pass()
         elif former := journal.take():
-            old = {key: row for key, row in former.items() if row is not None}
-            new = {key: row for key in former if (row := rows.get(key)) is not None}
-            delta = Delta(list(old), list(old.values()), list(new), list(new.values()))
-            self.steps = self._later_pass(delta, list(former))
+            self.steps = self._capture(former)
+
+    def _capture(self, former: Mapping[Key, Row | None]) -> Steps[None]:
+        """Capture the present rows of the keys in a journal, and return the steps of their pass."""
+        return self._later_pass(Delta.between(former, self.source.followed()), list(former))
 
     def _listed_rows(self) -> Delta:
         """Capture all rows of a source in memory."""

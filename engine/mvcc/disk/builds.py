@@ -6,13 +6,14 @@ needs no former values, because older snapshots derive those from the row versio
 A move or a bulk commit of the table restarts its builds.
 """
 
-from collections.abc import Callable, Iterator
+from abc import abstractmethod
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, cast
 
 from exdbsql.engine.mvcc.base.derived_rows import Rows
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.builds.build import Delta, Source
-from exdbsql.engine.mvcc.builds.slices import row_slices
+from exdbsql.engine.mvcc.builds.build import Build, Delta, Source
+from exdbsql.engine.mvcc.builds.slices import row_slices, time_slices
 from exdbsql.engine.mvcc.builds.table_build import Conversion, RowsBuild
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
@@ -27,7 +28,30 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.threads.steps import Steps
 
 
-class DiskTableBuild(RowsBuild):
+class _DiskBuild(Build):
+    """Pins the rows when a pass begins, and reads them in its steps."""
+
+    def _first_pass(self) -> Steps[None]:
+        rows = self.source.rows_at()
+        self.total = len(rows)
+        return self._add(rows)
+
+    def _capture(self, former: Mapping[Key, Row | None]) -> Steps[None]:
+        return self._read_changes(former, self.source.rows_at())
+
+    def _read_changes(self, former: Mapping[Key, Row | None], pinned: Rows) -> Steps[None]:
+        keys, present = list(former), {}
+        for part in time_slices(len(keys)):
+            present.update({key: pinned.get(key) for key in keys[part]})
+            yield 0
+        yield from self._later_pass(Delta.between(former, present), keys)
+
+    @abstractmethod
+    def _add(self, new: Rows) -> Steps[None]:
+        """Add rows of the source to the result."""
+
+
+class DiskTableBuild(_DiskBuild, RowsBuild):
     """Converted rows for `store`. They are the source of its index builds."""
 
     def __init__(self, store: DiskRows, source: Source, conversion: Conversion) -> None:
@@ -44,11 +68,6 @@ class DiskTableBuild(RowsBuild):
     def hand_over(self, table: StoredTable) -> None:
         """Give the rows to a table. The tables of a rehearsal and of the commit share no set of indexes."""
         cast(DiskRows, table.storage)._adopt_contents(self._contents._copy(self._contents.rows, {}))
-
-    def _first_pass(self) -> Steps[None]:
-        rows = self.source.rows_at()
-        self.total = len(rows)
-        return self._add(rows)
 
     def _later_pass(self, delta: Delta, changed: list[Key]) -> Steps[None]:
         for keys, rows in row_slices(delta.old):
@@ -67,7 +86,7 @@ class DiskTableBuild(RowsBuild):
             yield len(keys)
 
 
-class DiskIndexBuild(EntriesBuild):
+class DiskIndexBuild(_DiskBuild, EntriesBuild):
     """The entries of a secondary index of `store`."""
 
     def __init__(
@@ -82,11 +101,6 @@ class DiskIndexBuild(EntriesBuild):
         if self._journal is None or index.store is not self.source:
             cast(DiskRows, index.store.storage)._contents.spaces[index] = self.space
         super().hand_over(index)
-
-    def _first_pass(self) -> Steps[None]:
-        rows = self.source.rows_at()
-        self.total = len(rows)
-        return self._add(rows)
 
     def _later_pass(self, delta: Delta, changed: list[Key]) -> Steps[None]:
         for keys, rows in row_slices(delta.old):

@@ -10,6 +10,7 @@ from exdbsql.engine.ddl import ddl_commits, rehearsal
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.disk.rocks import Rocks
 from exdbsql.engine.mvcc import staged_batch
+from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.memory import staged_rows
 from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
@@ -17,6 +18,7 @@ from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.placement import settings
 from exdbsql.engine.txn.foreign_keys import Reference
 from exdbsql.engine.txn.large.publication import spill_for_commit
+from tests.executed_lines import counting_lines
 
 pytestmark = pytest.mark.rocksdb
 
@@ -285,6 +287,22 @@ def test_a_build_gets_the_replaced_rows(sessions, commit, monkeypatch, is_early)
     passes = commit(f"{RENAME}; DELETE FROM p WHERE id = 120; INSERT INTO p VALUES (0)")
     assert journals[0].take() == {key: before.get(key) for key in (*range(101), 120, *[110] * is_early)}
     assert (passes == 0) == is_early
+
+
+@on_disk
+def test_a_later_pass_reads_the_rows_of_its_beginning_in_its_steps(sessions):
+    table, seen = sessions[0].session.engine.table("p"), {}
+    conversion = Conversion(lambda rows: seen.update(rows) or rows, True, KeyError)
+    (build := table.storage.build_rows(table, conversion)).begin_pass()
+    sum(build.steps)
+    sessions[1].execute("UPDATE p SET n = -n")
+    expected = dict(table.rows_at())
+    with counting_lines() as lines:
+        build.begin_pass()
+    assert lines.total() < 2 * len(expected)
+    sessions[1].execute("UPDATE p SET n = 0 WHERE id = 110")
+    sum(build.steps)
+    assert seen == expected
 
 
 def test_the_only_session_stages_nothing_for_a_table_in_memory(tmp_path, monkeypatch):
