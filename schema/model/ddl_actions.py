@@ -1,7 +1,6 @@
 """The parsed actions of ALTER TABLE. An unnamed constraint has the name "". CHECK expressions are not yet validated."""
 
 from dataclasses import field
-from typing import TypeAlias
 
 from exdbsql.schema.model.conflict_policy import ConflictPolicy
 from exdbsql.schema.model.partitions import Bound
@@ -23,7 +22,12 @@ from exdbsql.schema.types.sql_types import SqlType
 
 
 @lazy_dataclass(frozen=True)
-class AddConstraint:
+class AlterAction:
+    """The base of all actions."""
+
+
+@lazy_dataclass(frozen=True)
+class AddConstraint(AlterAction):
     """``ADD [CONSTRAINT name] ...``; `primary` makes a UniqueKey the primary key. The `include` columns must exist."""
 
     constraint: UniqueKey | Check | ForeignKey | IndexDef
@@ -33,7 +37,7 @@ class AddConstraint:
 
 
 @lazy_dataclass(frozen=True)
-class UseIndex:
+class UseIndex(AlterAction):
     """``ADD [CONSTRAINT name] {PRIMARY KEY | UNIQUE} USING INDEX index``."""
 
     name: str
@@ -44,7 +48,7 @@ class UseIndex:
 
 
 @lazy_dataclass(frozen=True)
-class AlterConstraint:
+class AlterConstraint(AlterAction):
     """``ALTER CONSTRAINT``: when a foreign key is checked."""
 
     name: str
@@ -53,7 +57,7 @@ class AlterConstraint:
 
 
 @lazy_dataclass(frozen=True)
-class SetExpression:
+class SetExpression(AlterAction):
     """``ALTER COLUMN ... SET EXPRESSION``. It computes all values of a generated column again."""
 
     name: str
@@ -61,7 +65,7 @@ class SetExpression:
 
 
 @lazy_dataclass(frozen=True)
-class DropExpression:
+class DropExpression(AlterAction):
     """``ALTER COLUMN ... DROP EXPRESSION``. The column keeps its values."""
 
     name: str
@@ -69,7 +73,7 @@ class DropExpression:
 
 
 @lazy_dataclass(frozen=True)
-class AddColumn:
+class AddColumn(AlterAction):
     """``ADD COLUMN``, with the column's constraints and the options of its sequence."""
 
     column: Column
@@ -79,7 +83,7 @@ class AddColumn:
 
 
 @lazy_dataclass(frozen=True)
-class DropColumn:
+class DropColumn(AlterAction):
     """``DROP COLUMN``; with `cascade`, also what depends on it outside the table, and generated columns."""
 
     name: str
@@ -88,7 +92,7 @@ class DropColumn:
 
 
 @lazy_dataclass(frozen=True)
-class DropConstraint:
+class DropConstraint(AlterAction):
     """``DROP CONSTRAINT``; with `cascade`, also foreign keys that need it."""
 
     name: str
@@ -97,14 +101,14 @@ class DropConstraint:
 
 
 @lazy_dataclass(frozen=True)
-class RenameTable:
+class RenameTable(AlterAction):
     """``RENAME TO``."""
 
     name: str
 
 
 @lazy_dataclass(frozen=True)
-class RenameColumn:
+class RenameColumn(AlterAction):
     """``RENAME COLUMN a TO b``."""
 
     name: str
@@ -112,7 +116,7 @@ class RenameColumn:
 
 
 @lazy_dataclass(frozen=True)
-class RenameConstraint:
+class RenameConstraint(AlterAction):
     """``RENAME CONSTRAINT a TO b``."""
 
     name: str
@@ -120,7 +124,7 @@ class RenameConstraint:
 
 
 @lazy_dataclass(frozen=True)
-class SetType:
+class SetType(AlterAction):
     """``ALTER COLUMN ... TYPE t [USING expression]``; without `using` values convert by assignment.
 
     With `only_trims`, it removes the padding of a bpchar column, so views and other dependents may stay.
@@ -135,7 +139,7 @@ class SetType:
 
 
 @lazy_dataclass(frozen=True)
-class SetDefault:
+class SetDefault(AlterAction):
     """``ALTER COLUMN ... SET DEFAULT`` and ``DROP DEFAULT`` (None). The text is canonical once the dictionary took it."""
 
     name: str
@@ -143,7 +147,7 @@ class SetDefault:
 
 
 @lazy_dataclass(frozen=True)
-class SetNotNull:
+class SetNotNull(AlterAction):
     """``ALTER COLUMN ... SET NOT NULL`` and ``DROP NOT NULL``."""
 
     name: str
@@ -151,7 +155,7 @@ class SetNotNull:
 
 
 @lazy_dataclass(frozen=True)
-class ValidateConstraint:
+class ValidateConstraint(AlterAction):
     """``VALIDATE CONSTRAINT``, or without `is_valid` its reverse, which only an UPDATE of pg_constraint makes."""
 
     name: str
@@ -159,7 +163,7 @@ class ValidateConstraint:
 
 
 @lazy_dataclass(frozen=True)
-class AddIdentity:
+class AddIdentity(AlterAction):
     """``ALTER COLUMN ... ADD GENERATED ... AS IDENTITY [(options)]``."""
 
     name: str
@@ -168,7 +172,7 @@ class AddIdentity:
 
 
 @lazy_dataclass(frozen=True)
-class SetIdentity:
+class SetIdentity(AlterAction):
     """``ALTER COLUMN ... SET GENERATED ...``, ``SET`` with a sequence option, and ``RESTART``."""
 
     name: str
@@ -177,7 +181,7 @@ class SetIdentity:
 
 
 @lazy_dataclass(frozen=True)
-class DropIdentity:
+class DropIdentity(AlterAction):
     """``ALTER COLUMN ... DROP IDENTITY``."""
 
     name: str
@@ -185,7 +189,7 @@ class DropIdentity:
 
 
 @lazy_dataclass(frozen=True)
-class StorageSetting:
+class StorageSetting(AlterAction):
     """An action such as ``SET STORAGE`` or ``CLUSTER ON``. The column or index must exist.
 
     Only the table parameters, from `storage` on, have an effect.
@@ -201,7 +205,7 @@ class StorageSetting:
 
 
 @lazy_dataclass(frozen=True)
-class SetFiring:
+class SetFiring(AlterAction):
     """``ENABLE TRIGGER`` or ``DISABLE TRIGGER``. `name` is None for USER and ALL. ALL includes foreign keys."""
 
     firing: Firing
@@ -210,7 +214,7 @@ class SetFiring:
 
 
 @lazy_dataclass(frozen=True)
-class SetRowSecurity:
+class SetRowSecurity(AlterAction):
     """``ENABLE``, ``DISABLE``, ``FORCE`` or ``NO FORCE ROW LEVEL SECURITY``. None leaves a switch as it is."""
 
     is_enabled: bool | None = None
@@ -218,7 +222,7 @@ class SetRowSecurity:
 
 
 @lazy_dataclass(frozen=True)
-class SetReplicaIdentity:
+class SetReplicaIdentity(AlterAction):
     """``REPLICA IDENTITY``, with the fields of `ReplicaIdentity`."""
 
     kind: str
@@ -226,7 +230,7 @@ class SetReplicaIdentity:
 
 
 @lazy_dataclass(frozen=True)
-class AttachPartition:
+class AttachPartition(AlterAction):
     """``ATTACH PARTITION``, the only action of its statement."""
 
     name: str
@@ -234,36 +238,8 @@ class AttachPartition:
 
 
 @lazy_dataclass(frozen=True)
-class DetachPartition:
+class DetachPartition(AlterAction):
     """``DETACH PARTITION``, the only action of its statement. `mode` is "concurrently", "finalize" or empty."""
 
     name: str
     mode: str = ""
-
-
-AlterAction: TypeAlias = (
-    SetRowSecurity
-    | SetFiring
-    | SetReplicaIdentity
-    | AddColumn
-    | AttachPartition
-    | DetachPartition
-    | DropColumn
-    | AddConstraint
-    | UseIndex
-    | AlterConstraint
-    | SetExpression
-    | DropExpression
-    | DropConstraint
-    | RenameTable
-    | RenameColumn
-    | RenameConstraint
-    | SetType
-    | SetDefault
-    | SetNotNull
-    | ValidateConstraint
-    | AddIdentity
-    | SetIdentity
-    | DropIdentity
-    | StorageSetting
-)

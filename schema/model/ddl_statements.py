@@ -27,7 +27,7 @@ from exdbsql.schema.types.sql_types import SqlType
 
 
 @lazy_dataclass(frozen=True, kw_only=True)
-class Statement:
+class DdlStatement:
     """The base of all statements.
 
     Attributes:
@@ -44,7 +44,7 @@ class Statement:
 
 
 @lazy_dataclass(frozen=True)
-class CreateTable(Statement):
+class CreateTable(DdlStatement):
     """``CREATE TABLE``. `table.id` is 0; constraints that were not named have the name "".
 
     `sequences`: the options of the sequences of serial and identity columns, by column.
@@ -92,12 +92,17 @@ class CreateTableLike(CreateTable):
 
 
 @lazy_dataclass(frozen=True)
-class DropTable(Statement):
-    """``DROP TABLE a, b``: the tables and their indexes; with `cascade`, foreign keys and views that refer to them."""
+class DropByName(DdlStatement):
+    """The base of the statements ``DROP kind [IF EXISTS] name, ... [CASCADE]``."""
 
     names: tuple[str, ...]
     if_exists: bool = False
     cascade: bool = False
+
+
+@lazy_dataclass(frozen=True)
+class DropTable(DropByName):
+    """``DROP TABLE a, b``: the tables and their indexes; with `cascade`, foreign keys and views that refer to them."""
 
 
 @lazy_dataclass(frozen=True)
@@ -111,7 +116,7 @@ class DropMaterializedView(DropTable):
 
 
 @lazy_dataclass(frozen=True)
-class CreateIndex(Statement):
+class CreateIndex(DdlStatement):
     """``CREATE INDEX``. An index that was not named has the name "". `concurrently` selects a weaker table lock."""
 
     index: IndexDef
@@ -120,16 +125,12 @@ class CreateIndex(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class DropIndex(Statement):
+class DropIndex(DropByName):
     """``DROP INDEX a, b``; with `cascade`, also the foreign keys that need them."""
-
-    names: tuple[str, ...]
-    if_exists: bool = False
-    cascade: bool = False
 
 
 @lazy_dataclass(frozen=True)
-class CreateType(Statement):
+class CreateType(DdlStatement):
     """``CREATE TYPE name AS ENUM (labels)`` or ``AS (fields)``."""
 
     type: SqlType
@@ -143,7 +144,7 @@ class CreateDomain(CreateType):
 
 
 @lazy_dataclass(frozen=True)
-class AlterDomain(Statement):
+class AlterDomain(DdlStatement):
     """``ALTER DOMAIN``: the definition that the statement was parsed against, and the new one."""
 
     old: Domain
@@ -199,7 +200,7 @@ class ChangeAttributes:
 
 
 @lazy_dataclass(frozen=True)
-class AlterType(Statement):
+class AlterType(DdlStatement):
     """``ALTER TYPE``."""
 
     name: str
@@ -207,12 +208,8 @@ class AlterType(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class DropType(Statement):
+class DropType(DropByName):
     """``DROP TYPE a, b``; with `cascade`, also the columns, defaults, constraints and views that use them."""
-
-    names: tuple[str, ...]
-    if_exists: bool = False
-    cascade: bool = False
 
 
 @lazy_dataclass(frozen=True)
@@ -221,7 +218,7 @@ class DropDomain(DropType):
 
 
 @lazy_dataclass(frozen=True)
-class AlterTable(Statement):
+class AlterTable(DdlStatement):
     """``ALTER TABLE``: the actions, in order."""
 
     name: str
@@ -237,7 +234,7 @@ class AlterMaterializedView(AlterTable):
 
 
 @lazy_dataclass(frozen=True)
-class CreateSequence(Statement):
+class CreateSequence(DdlStatement):
     """``CREATE SEQUENCE``."""
 
     name: str
@@ -247,7 +244,7 @@ class CreateSequence(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class AlterIndex(Statement):
+class AlterIndex(DdlStatement):
     """``ALTER INDEX ... RENAME TO``, or SET or RESET of `options`. The value None resets an option."""
 
     name: str
@@ -257,7 +254,7 @@ class AlterIndex(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class AttachIndex(Statement):
+class AttachIndex(DdlStatement):
     """``ALTER INDEX name ATTACH PARTITION partition``."""
 
     name: str
@@ -265,7 +262,7 @@ class AttachIndex(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class AlterSequence(Statement):
+class AlterSequence(DdlStatement):
     """``ALTER SEQUENCE``: the changed options or the new name. ``options.restart`` does not affect the dictionary."""
 
     name: str
@@ -275,16 +272,12 @@ class AlterSequence(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class DropSequence(Statement):
+class DropSequence(DropByName):
     """``DROP SEQUENCE a, b``; with `cascade`, also the defaults that take values from them."""
-
-    names: tuple[str, ...]
-    if_exists: bool = False
-    cascade: bool = False
 
 
 @lazy_dataclass(frozen=True)
-class CreateView(Statement):
+class CreateView(DdlStatement):
     """``CREATE VIEW`` and ``CREATE OR REPLACE VIEW``. `options` are the security options that are on."""
 
     view: View
@@ -293,7 +286,7 @@ class CreateView(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class SetViewOptions(Statement):
+class SetViewOptions(DdlStatement):
     """``ALTER VIEW ... SET (...)``, ``RESET (...)`` and ``ALTER COLUMN``.
 
     `check_option` is None if it stays. In `defaults`, the expression of a column is None for DROP DEFAULT.
@@ -308,7 +301,7 @@ class SetViewOptions(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class AlterView(Statement):
+class AlterView(DdlStatement):
     """``ALTER VIEW ... RENAME TO``, or with `column` (its old and new name) ``RENAME COLUMN``."""
 
     name: str
@@ -318,16 +311,12 @@ class AlterView(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class DropView(Statement):
+class DropView(DropByName):
     """``DROP VIEW a, b``; with `cascade`, also the views that read them."""
-
-    names: tuple[str, ...]
-    if_exists: bool = False
-    cascade: bool = False
 
 
 @lazy_dataclass(frozen=True)
-class CommentOn(Statement):
+class CommentOn(DdlStatement):
     """``COMMENT ON ... IS 'text'``. None removes the comment."""
 
     key: CommentKey
@@ -335,7 +324,7 @@ class CommentOn(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class NoEffect(Statement):
+class NoEffect(DdlStatement):
     """A statement that changes nothing, such as ``ALTER INDEX ... SET (fillfactor = 70)``. `relation` must exist."""
 
     tag: str
@@ -343,7 +332,7 @@ class NoEffect(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class AccessChange(Statement):
+class AccessChange(DdlStatement):
     """A statement on roles, owners or privileges. With `is_basic`, it skips predefined roles and columns."""
 
     tag: str
@@ -353,7 +342,7 @@ class AccessChange(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class CreateExtension(Statement):
+class CreateExtension(DdlStatement):
     """``CREATE EXTENSION``. The stored name of an extension has the form of a schema's."""
 
     name: str
@@ -363,7 +352,7 @@ class CreateExtension(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class AlterExtension(Statement):
+class AlterExtension(DdlStatement):
     """``ALTER EXTENSION ... SET SCHEMA``, or ``UPDATE`` if `schema` is None."""
 
     name: str
@@ -372,16 +361,12 @@ class AlterExtension(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class DropExtension(Statement):
+class DropExtension(DropByName):
     """``DROP EXTENSION``."""
-
-    names: tuple[str, ...]
-    if_exists: bool
-    cascade: bool
 
 
 @lazy_dataclass(frozen=True)
-class CommentOnExtension(Statement):
+class CommentOnExtension(DdlStatement):
     """``COMMENT ON EXTENSION``."""
 
     name: str
@@ -389,7 +374,7 @@ class CommentOnExtension(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class CreateSchema(Statement):
+class CreateSchema(DdlStatement):
     """``CREATE SCHEMA``."""
 
     name: str
@@ -398,7 +383,7 @@ class CreateSchema(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class AlterSchema(Statement):
+class AlterSchema(DdlStatement):
     """``ALTER SCHEMA ... RENAME TO``."""
 
     name: str
@@ -406,16 +391,12 @@ class AlterSchema(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class DropSchema(Statement):
+class DropSchema(DropByName):
     """``DROP SCHEMA a, b``; with `cascade`, also their objects."""
-
-    names: tuple[str, ...]
-    if_exists: bool = False
-    cascade: bool = False
 
 
 @lazy_dataclass(frozen=True)
-class SetSchema(Statement):
+class SetSchema(DdlStatement):
     """``ALTER kind name SET SCHEMA``."""
 
     kind: str
@@ -425,7 +406,7 @@ class SetSchema(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class CreateDatabase(Statement):
+class CreateDatabase(DdlStatement):
     """``CREATE DATABASE``. `ignored` are the options that would change results in PostgreSQL."""
 
     name: str
@@ -434,7 +415,7 @@ class CreateDatabase(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class AlterDatabase(Statement):
+class AlterDatabase(DdlStatement):
     """``ALTER DATABASE`` with RENAME TO, SET or RESET. None stands for all settings, or for the default value."""
 
     name: str
@@ -444,7 +425,7 @@ class AlterDatabase(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class DropDatabase(Statement):
+class DropDatabase(DdlStatement):
     """``DROP DATABASE``."""
 
     name: str
@@ -461,7 +442,7 @@ class SettingChange(NamedTuple):
 
 
 @lazy_dataclass(frozen=True)
-class CreateRoutine(Statement):
+class CreateRoutine(DdlStatement):
     """``CREATE FUNCTION``, ``PROCEDURE`` or ``AGGREGATE``. The result of `routine` is "" if none was declared."""
 
     routine: Routine
@@ -470,7 +451,7 @@ class CreateRoutine(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class AlterRoutine(Statement):
+class AlterRoutine(DdlStatement):
     """``ALTER FUNCTION`` and its siblings. `options` are fields of `Routine`."""
 
     target: RoutineName
@@ -481,7 +462,7 @@ class AlterRoutine(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class DropRoutine(Statement):
+class DropRoutine(DdlStatement):
     """``DROP FUNCTION`` and its siblings."""
 
     names: tuple[RoutineName, ...]
@@ -490,7 +471,7 @@ class DropRoutine(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class CommentOnRoutine(Statement):
+class CommentOnRoutine(DdlStatement):
     """``COMMENT ON FUNCTION`` and its siblings."""
 
     target: RoutineName
@@ -498,7 +479,7 @@ class CommentOnRoutine(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class CreatePolicy(Statement):
+class CreatePolicy(DdlStatement):
     """``CREATE POLICY``. A session sets `session_user`."""
 
     name: str
@@ -510,7 +491,7 @@ class CreatePolicy(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class AlterPolicy(Statement):
+class AlterPolicy(DdlStatement):
     """``ALTER POLICY``. A session sets `session_user`."""
 
     name: str
@@ -521,7 +502,7 @@ class AlterPolicy(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class DropPolicy(Statement):
+class DropPolicy(DdlStatement):
     """``DROP POLICY``."""
 
     name: str
@@ -530,7 +511,7 @@ class DropPolicy(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class CommentOnPolicy(Statement):
+class CommentOnPolicy(DdlStatement):
     """``COMMENT ON POLICY``."""
 
     name: str
@@ -539,7 +520,7 @@ class CommentOnPolicy(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class CreateObject(Statement):
+class CreateObject(DdlStatement):
     """CREATE for a collation, a statistics object or an empty publication. `kind` is the second word, in lower case."""
 
     kind: str
@@ -548,7 +529,7 @@ class CreateObject(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class AlterObject(Statement):
+class AlterObject(DdlStatement):
     """ALTER or COMMENT for the objects of `CreateObject`. `fields` are the new values in the definition."""
 
     kind: str
@@ -558,7 +539,7 @@ class AlterObject(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class DropObject(Statement):
+class DropObject(DdlStatement):
     """DROP for the objects of `CreateObject`."""
 
     kind: str
@@ -568,7 +549,7 @@ class DropObject(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class AlterPublication(Statement):
+class AlterPublication(DdlStatement):
     """``ALTER PUBLICATION``. `verb` is add, set or drop, for the members. `fields` are new values in the definition."""
 
     name: str
@@ -584,7 +565,7 @@ class CreatePublication(AlterPublication):
 
 
 @lazy_dataclass(frozen=True)
-class CreateTrigger(Statement):
+class CreateTrigger(DdlStatement):
     """``CREATE TRIGGER``."""
 
     trigger: Trigger
@@ -597,7 +578,7 @@ class CreateTrigger(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class AlterTrigger(Statement):
+class AlterTrigger(DdlStatement):
     """``ALTER TRIGGER ... RENAME TO``."""
 
     name: str
@@ -606,7 +587,7 @@ class AlterTrigger(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class DropTrigger(Statement):
+class DropTrigger(DdlStatement):
     """``DROP TRIGGER``."""
 
     name: str
@@ -615,7 +596,7 @@ class DropTrigger(Statement):
 
 
 @lazy_dataclass(frozen=True)
-class CommentOnTrigger(Statement):
+class CommentOnTrigger(DdlStatement):
     """``COMMENT ON TRIGGER``."""
 
     name: str
@@ -631,36 +612,6 @@ ExtensionStatement: TypeAlias = CreateExtension | AlterExtension | DropExtension
 Drop: TypeAlias = DropTable | DropIndex | DropSequence | DropView
 NamespaceStatement: TypeAlias = (
     CreateSchema | AlterSchema | DropSchema | SetSchema | CreateDatabase | AlterDatabase | DropDatabase
-)
-DdlStatement: TypeAlias = (
-    CreateTable
-    | DropTable
-    | AlterTable
-    | CreateIndex
-    | AlterIndex
-    | AttachIndex
-    | DropIndex
-    | CreateType
-    | AlterType
-    | AlterDomain
-    | DropType
-    | CreateSequence
-    | AlterSequence
-    | DropSequence
-    | CreateView
-    | AlterView
-    | SetViewOptions
-    | DropView
-    | CommentOn
-    | NoEffect
-    | AccessChange
-    | NamespaceStatement
-    | ObjectStatement
-    | ExtensionStatement
-    | PolicyStatement
-    | AlterPublication
-    | RoutineStatement
-    | TriggerStatement
 )
 
 
