@@ -157,15 +157,10 @@ def _maintenance(reader: UtilityReader, tag: str, *options: str) -> NoEffect:
         given = {word for word, value in pairwise([*words, ","]) if value not in ("false", "off", "0")}
     else:
         given = set(filter(reader.accept, options))
-    relations = () if reader.key == END else _relations(reader)
+    relations = () if reader.key == END else tuple(reader.list_of(_relation))
     analyzes = tag == "ANALYZE" or not given.isdisjoint(("analyze", "analyse"))
     return NoEffect(tag, relations, analyzes=analyzes, skips_locked="skip_locked" in given)
 
 
-def _relations(reader: UtilityReader) -> tuple[Relation, ...]:
-    found: list[Relation] = []
-    while not found or reader.accept(","):
-        parts = tuple(reader.dotted_name())
-        columns = read_column_names(reader) if reader.next_is("(") else ()
-        found.append(Relation(parts, columns))
-    return tuple(found)
+def _relation(reader: UtilityReader) -> Relation:
+    return Relation(reader.dotted_name(), read_column_names(reader) if reader.next_is("(") else ())

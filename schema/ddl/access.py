@@ -28,7 +28,7 @@ from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.model.schema_objects import PARTS
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.sql_types import OID, TIMESTAMPTZ
-from exdbsql.schema.types.utility_reader import UtilityReader
+from exdbsql.schema.types.utility_reader import REPEATED_OPTION, UtilityReader
 from exdbsql.schema.values.session_zone import in_utc
 
 LOOKAHEAD: Final = 10
@@ -190,7 +190,7 @@ class AccessParser:
             else:
                 option, value = self._option()
                 if option in options:
-                    raise ProgrammingError("conflicting or redundant options", sqlstate=sqlstate.SYNTAX_ERROR)
+                    raise ProgrammingError(REPEATED_OPTION, sqlstate=sqlstate.SYNTAX_ERROR)
                 options[option] = value
         return actions.DefineRole(name, create, defaults | options, tuple(memberships))
 

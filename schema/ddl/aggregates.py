@@ -3,11 +3,17 @@
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.ddl.routine_names import read_arguments, read_function_parts, read_type_text, stored_routine
+from exdbsql.schema.ddl.routine_names import (
+    read_arguments,
+    read_function_parts,
+    read_type_text,
+    stored_routine,
+    support_function,
+)
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.tokens import TokenKind
-from exdbsql.schema.model.routines import INVALID_DEFINITION, Aggregation, Argument, Routine, RoutineName
+from exdbsql.schema.model.routines import INVALID_DEFINITION, Aggregation, Argument, Routine
 from exdbsql.schema.types.sql_types import BOOLEAN
 from exdbsql.schema.types.utility_reader import UtilityReader
 
@@ -19,7 +25,7 @@ _MODES: Final = ("read_only", "shareable", "read_write")
 def read_aggregate(reader: UtilityReader) -> Routine:
     """What follows CREATE AGGREGATE."""
     name = stored_routine(reader, read_function_parts(reader))
-    is_old = (third := reader.token(2)) is not None and third.is_symbol("=")
+    is_old = reader.peek(2) == "="
     arguments = () if is_old else read_arguments(reader, is_aggregate=True)[0]
     if any(one.mode in ("out", "inout") for one in arguments):
         raise reader.unsupported("an output argument of an aggregate")
@@ -63,10 +69,9 @@ def _choice(options: dict[str, str], name: str, words: tuple[str, ...]) -> str:
 
 
 def _read_options(reader: UtilityReader) -> dict[str, str]:
-    reader.expect("(")
     options: dict[str, str] = {}
-    while not options or reader.accept(","):
-        token, name = reader.token(), reader.name("an option").removesuffix("1")
+    for token in reader.items():
+        name = reader.name("an option").removesuffix("1")
         if name not in (*_FUNCTIONS, *_VALUES, "stype", "basetype", "finalfunc_extra"):
             raise reader.unsupported(f"the aggregate option {name.upper()}", at=token)
         if name == "finalfunc_extra" and not reader.next_is("="):
@@ -74,15 +79,12 @@ def _read_options(reader: UtilityReader) -> dict[str, str]:
             continue
         reader.expect("=")
         options[name] = _read_value(reader, name)
-    reader.expect(")")
     return options
 
 
 def _read_value(reader: UtilityReader, name: str) -> str:
     if name in _FUNCTIONS:
-        parts, start, end = read_function_parts(reader)
-        is_built_in = parts[:-1] == ("pg_catalog",)
-        return parts[-1] if is_built_in else stored_routine(reader, (parts, start, end), RoutineName("support", ""))
+        return support_function(reader, read_function_parts(reader))
     token = reader.token()
     if name == "basetype" and token is not None and token.value.lower() == "any":
         return quote_name(reader.take().value.lower())

@@ -125,9 +125,9 @@ def _read_drop(reader: UtilityReader, action: type[DropColumn] | type[DropConstr
 def _read_use_index(reader: UtilityReader) -> UseIndex | None:
     """``[CONSTRAINT name] {PRIMARY KEY | UNIQUE} USING INDEX name``, if it comes next."""
     start = 2 if reader.next_is("constraint") else 0
-    primary = (token := reader.token(start)) is not None and token.is_word("primary")
+    primary = reader.peek(start) == "primary"
     words = ("primary", "key", "using") if primary else ("unique", "using")
-    if not all((token := reader.token(at)) is not None and token.is_word(word) for at, word in enumerate(words, start)):
+    if any(reader.peek(at) != word for at, word in enumerate(words, start)):
         return None
     name = reader.name("a constraint name") if reader.accept("constraint") else ""
     reader.expect(*words, "index")

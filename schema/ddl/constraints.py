@@ -12,7 +12,6 @@ from exdbsql.schema.ddl.foreign_keys import read_references, read_timing
 from exdbsql.schema.ddl.names import read_column_names, read_located_columns
 from exdbsql.schema.ddl.sequences import read_identity_kind, read_sequence_options
 from exdbsql.schema.ddl.storage import accept_column_storage, accept_parameters, accept_tablespace, read_collation
-from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.tokens import Token, TokenKind
 from exdbsql.schema.model.expressions import default_expression
 from exdbsql.schema.model.sequences import SequenceOptions
@@ -87,7 +86,6 @@ def read_constraint_name(reader: UtilityReader, draft: TableDraft) -> str:
 
 def read_table_constraint(reader: UtilityReader, draft: TableDraft) -> bool:
     """Consumes a constraint of the table, if one comes next. :mod:`.exclusions` reads EXCLUDE."""
-    named = reader.next_is("constraint")
     name = read_constraint_name(reader, draft)
     token = reader.token()
     if reader.accept("foreign", "key"):
@@ -105,7 +103,7 @@ def read_table_constraint(reader: UtilityReader, draft: TableDraft) -> bool:
     elif reader.accept("not", "null"):
         draft.not_null.append(reader.name("a column name"))
         draft.no_inherit |= reader.accept("no", "inherit")
-    elif named:
+    elif name:
         raise reader.error(expected="PRIMARY KEY, UNIQUE, CHECK, EXCLUDE or FOREIGN KEY")
     else:
         return False
@@ -128,33 +126,29 @@ def _read_table_key(reader: UtilityReader, draft: TableDraft, name: str, *, prim
 
 def read_column_constraint(reader: UtilityReader, draft: TableDraft, seen: set[str]) -> bool:
     """Consumes a constraint of the newest column, if one comes next; `seen` holds those that may come only once."""
-    named = reader.next_is("constraint")
     name = read_constraint_name(reader, draft)
     column = draft.columns[-1]
     token = reader.token()
-    if not named and reader.next_is("collate"):
+    if not name and reader.next_is("collate"):
         draft.columns[-1] = replace(column, collation=read_collation(reader, column.type))
         return True
-    if not named and accept_column_storage(reader):
+    if not name and accept_column_storage(reader):
         return True
     if reader.accept("not", "null"):
-        _once(reader, token, seen, "not null", against="null", column=column)
+        _note_nullability(reader, token, seen, "not null", column)
         draft.columns[-1] = replace(column, not_null=True)
         draft.no_inherit |= reader.accept("no", "inherit")
     elif reader.accept("null"):
-        _once(reader, token, seen, "null", against="not null", column=column)
+        _note_nullability(reader, token, seen, "null", column)
     elif reader.accept("default"):
         if "default" in seen:
-            with reader.locating(token):
-                message = f'multiple default values specified for column "{column.name}"'
-                raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR)
+            raise reader.invalid(f'multiple default values specified for column "{column.name}"', token)
         seen.add("default")
-        with reader.locating(token):
-            _refuse_second_value(column, draft)
+        _refuse_second_value(reader, draft, token)
         draft.columns[-1] = replace(column, default=_read_default(reader, column))
     elif reader.accept("primary"):
         reader.expect("key")
-        _once(reader, token, seen, "not null", against="null", column=column)
+        _note_nullability(reader, token, seen, "not null", column)
         key = UniqueKey(name, (column.name,), *_read_key_options(reader))
         with reader.locating(token):
             draft.add_key(key, primary=True)
@@ -167,10 +161,9 @@ def read_column_constraint(reader: UtilityReader, draft: TableDraft, seen: set[s
     elif reader.accept("references"):
         draft.foreign_keys.append(read_references(reader, name, (column.name,)))
     elif reader.accept("generated"):
-        with reader.locating(token):
-            _refuse_second_value(column, draft)
+        _refuse_second_value(reader, draft, token)
         _read_generated(reader, draft)
-    elif named:
+    elif name:
         raise reader.error(expected="NOT NULL, DEFAULT, PRIMARY KEY, UNIQUE, CHECK or REFERENCES")
     else:
         return _expect_column_end(reader)
@@ -178,11 +171,11 @@ def read_column_constraint(reader: UtilityReader, draft: TableDraft, seen: set[s
     return True
 
 
-def _refuse_second_value(column: Column, draft: TableDraft) -> None:
+def _refuse_second_value(reader: UtilityReader, draft: TableDraft, at: Token | None) -> None:
     """A column has a default, or is generated, or takes from a sequence: one of these (42601)."""
+    column = draft.columns[-1]
     if column.default is not None or column.generated is not None or any(n == column.name for n, _ in draft.sequences):
-        message = f'both default and generation expression specified for column "{column.name}"'
-        raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR)
+        raise reader.invalid(f'both default and generation expression specified for column "{column.name}"', at)
 
 
 def _read_generated(reader: UtilityReader, draft: TableDraft) -> None:
@@ -192,9 +185,8 @@ def _read_generated(reader: UtilityReader, draft: TableDraft) -> None:
     reader.expect("as")
     if reader.accept("identity"):
         if not column.type.is_integer:
-            with reader.locating(reader.start):
-                message = "identity column type must be smallint, integer, or bigint"
-                raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+            message = "identity column type must be smallint, integer, or bigint"
+            raise reader.invalid(message, reader.token(), sqlstate.INVALID_PARAMETER_VALUE)
         options = read_sequence_options(reader, in_parentheses=True)
         draft.sequences.append((column.name, replace(options, type=column.type)))
         draft.columns[-1] = replace(column, not_null=True, identity=identity)
@@ -206,15 +198,11 @@ def _read_generated(reader: UtilityReader, draft: TableDraft) -> None:
     draft.columns[-1] = replace(column, generated="", is_virtual=is_virtual)  # The text needs all columns.
 
 
-def _once(
-    reader: UtilityReader, token: Token | None, seen: set[str], what: str, *, against: str, column: Column
-) -> None:
+def _note_nullability(reader: UtilityReader, at: Token | None, seen: set[str], what: str, column: Column) -> None:
     """Notes NULL or NOT NULL; raises where the column has the other one already."""
-    if against in seen:
-        with reader.locating(token):
-            message = f'conflicting NULL/NOT NULL declarations for column "{column.name}"'
-            raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR)
     seen.add(what)
+    if seen >= {"null", "not null"}:
+        raise reader.invalid(f'conflicting NULL/NOT NULL declarations for column "{column.name}"', at)
 
 
 def _expect_column_end(reader: UtilityReader) -> bool:
@@ -271,11 +259,9 @@ def continues_expression(previous: Token | None, token: Token, following: Token 
 
 def _refuse_timing(reader: UtilityReader) -> None:
     """Raises for DEFERRABLE and its like behind what is always checked at once: CHECK, NOT NULL, DEFAULT."""
-    for words in (("not", "deferrable"), ("deferrable",), ("initially",)):
-        if reader.next_is(*words):
-            message = f"misplaced {' '.join(words).upper()} clause"
-            with reader.locating(reader.token()):
-                raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR)
+    token = reader.token()
+    if clause := reader.accept_phrase(("NOT DEFERRABLE", "DEFERRABLE", "INITIALLY")):
+        raise reader.invalid(f"misplaced {clause} clause", token)
 
 
 def _read_key_options(reader: UtilityReader) -> tuple[bool, bool]:
@@ -286,7 +272,4 @@ def _read_key_options(reader: UtilityReader) -> tuple[bool, bool]:
 
 
 def _read_nulls_not_distinct(reader: UtilityReader) -> bool:
-    if reader.accept("nulls", "not", "distinct"):
-        return True
-    reader.accept("nulls", "distinct")
-    return False
+    return not reader.accept("nulls", "distinct") and reader.accept("nulls", "not", "distinct")

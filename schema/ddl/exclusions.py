@@ -24,12 +24,10 @@ def read_exclusion(reader: UtilityReader, draft: TableDraft) -> IndexDef:
     method = read_index_method(reader, unique=False) if reader.accept("using") else "btree"
     columns: list[IndexColumn] = []
     operators: list[str] = []
-    reader.expect("(")
-    while not columns or reader.accept(","):
-        columns.append(read_index_column(reader, draft.name, []))
+    for _ in reader.items():
+        columns.append(read_index_column(reader, draft.name))
         reader.expect("with")
         operators.append(_read_operator(reader))
-    reader.expect(")")
     include = read_column_names(reader) if reader.accept("include") else ()
     options = read_parameters(reader) if reader.accept("with") else {}
     accept_tablespace(reader, "using", "index")

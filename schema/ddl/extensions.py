@@ -13,7 +13,7 @@ from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, sibling_
 from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.syntax.reader import STRING
-from exdbsql.schema.types.utility_reader import UtilityReader
+from exdbsql.schema.types.utility_reader import REPEATED_OPTION, UtilityReader
 
 _BUILT_IN: Final = ("plpgsql", "pg_stat_statements")
 """Every database has them, and no statement changes them."""
@@ -54,8 +54,7 @@ def _read_create(reader: UtilityReader) -> ddl.DdlStatement:
     options: dict[str, str] = {}
     while option := reader.accept_token("schema", "version", "cascade"):
         if option.value in options:
-            with reader.locating(option):
-                raise ProgrammingError("conflicting or redundant options", sqlstate=sqlstate.SYNTAX_ERROR)
+            raise reader.invalid(REPEATED_OPTION, option)
         read = reader.schema_name if option.is_word("schema") else partial(_read_version, reader)
         options[option.value] = "" if option.is_word("cascade") else read()
     if "schema" not in options and isinstance(reader, ResolvingReader):

@@ -2,7 +2,6 @@
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.names import read_column_names, read_relation_name
-from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.table import ForeignKey, ReferentialAction
 from exdbsql.schema.types.utility_reader import UtilityReader
 
@@ -11,12 +10,10 @@ def read_references(reader: UtilityReader, name: str, columns: tuple[str, ...]) 
     """What follows REFERENCES. Raises ProgrammingError 42830 where the numbers of columns differ."""
     token = reader.token()
     parent = read_relation_name(reader)
-    listed = reader.next_is("(")
-    parent_columns = read_column_names(reader) if listed else ()
-    if listed and len(parent_columns) != len(columns):
-        with reader.locating(token):
-            message = "number of referencing and referenced columns for foreign key disagree"
-            raise ProgrammingError(message, sqlstate=sqlstate.INVALID_FOREIGN_KEY)
+    parent_columns = read_column_names(reader) if reader.next_is("(") else ()
+    if parent_columns and len(parent_columns) != len(columns):
+        message = "number of referencing and referenced columns for foreign key disagree"
+        raise reader.invalid(message, token, sqlstate.INVALID_FOREIGN_KEY)
     match_full = _read_match(reader)
     on_delete, on_update, set_columns = _read_actions(reader)
     deferrable, deferred = read_timing(reader)
@@ -41,7 +38,8 @@ def _read_actions(reader: UtilityReader) -> tuple[ReferentialAction, Referential
     set_columns: tuple[str, ...] = ()
     while reader.accept("on"):
         event = reader.expect_one_of("delete", "update", expected="DELETE or UPDATE")
-        actions[event] = _read_action(reader)
+        expected = "NO ACTION, RESTRICT, CASCADE, SET NULL or SET DEFAULT"
+        actions[event] = ReferentialAction(reader.expect_phrase((one.value for one in ReferentialAction), expected))
         if reader.next_is("("):
             sets = actions[event] in (ReferentialAction.SET_NULL, ReferentialAction.SET_DEFAULT)
             if sets and event == "update":
@@ -50,13 +48,6 @@ def _read_actions(reader: UtilityReader) -> tuple[ReferentialAction, Referential
                 raise reader.error(hint="Columns can follow ON DELETE SET NULL and ON DELETE SET DEFAULT only.")
             set_columns = read_column_names(reader)
     return actions["delete"], actions["update"], set_columns
-
-
-def _read_action(reader: UtilityReader) -> ReferentialAction:
-    for action in ReferentialAction:
-        if reader.accept(*action.value.lower().split()):
-            return action
-    raise reader.error(expected="NO ACTION, RESTRICT, CASCADE, SET NULL or SET DEFAULT")
 
 
 def read_timing(reader: UtilityReader) -> tuple[bool, bool]:

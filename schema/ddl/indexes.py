@@ -12,6 +12,7 @@ from exdbsql.schema.model.printer import options_sql
 from exdbsql.schema.model.table import BUILT_IN_METHODS, IndexColumn, IndexDef
 from exdbsql.schema.model.table_rules import require_key_column
 from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.utility_reader import UtilityReader
 
@@ -27,7 +28,9 @@ def read_create_index(reader: UtilityReader) -> CreateIndex:
     only = reader.next_is("only")
     table = read_table_name(reader)
     method = read_index_method(reader, unique=unique) if reader.accept("using") else "btree"
-    columns = _read_columns(reader, table)
+    columns: tuple[IndexColumn, ...] = ()
+    for _ in reader.items():
+        columns += (read_index_column(reader, table, columns),)
     include = read_column_names(reader) if reader.accept("include") else ()
     nulls_equal = reader.accept("nulls", "not", "distinct")
     reader.accept("nulls", "distinct")
@@ -35,23 +38,14 @@ def read_create_index(reader: UtilityReader) -> CreateIndex:
     accept_tablespace(reader)
     condition = None
     if reader.accept("where"):
-        condition = reader.parsed(reader.skip_rest(), check_expression, table, None, "index predicates")
+        condition = reader.parsed(reader.skip_until(), check_expression, table, None, "index predicates")
     index = IndexDef(name, table, columns, unique, condition, include, nulls_equal, method, tuple(options.items()))
     if method == "btree":
         index = replace(index.as_btree(), options=index.options)
     return CreateIndex(index, if_not_exists, concurrently, only=only)
 
 
-def _read_columns(reader: UtilityReader, table: str) -> tuple[IndexColumn, ...]:
-    columns: list[IndexColumn] = []
-    reader.expect("(")
-    while not columns or reader.accept(","):
-        columns.append(read_index_column(reader, table, columns))
-    reader.expect(")")
-    return tuple(columns)
-
-
-def read_index_column(reader: UtilityReader, table: str, before: list[IndexColumn]) -> IndexColumn:
+def read_index_column(reader: UtilityReader, table: str, before: tuple[IndexColumn, ...] = ()) -> IndexColumn:
     """One part of a key, which follows those in `before`."""
     token = reader.token()
     name, expression = "", read_key_expression(reader, table, "index expressions")
@@ -73,11 +67,10 @@ def read_index_column(reader: UtilityReader, table: str, before: list[IndexColum
 
 def read_key_expression(reader: UtilityReader, table: str, place: str) -> str | None:
     """Consume an expression in parentheses or a call of a function, if one comes next."""
-    token, following = reader.token(), reader.token(1)
-    if token is None or not (token.is_symbol("(") or (following is not None and following.is_symbol("(", "."))):
+    if reader.key != "(" and reader.peek() not in ("(", "."):
         return None
-    start = token.start
-    if not token.is_symbol("("):
+    start = reader.start
+    if reader.key != "(":
         reader.take()
         if reader.accept("."):
             reader.take()
@@ -107,7 +100,7 @@ def read_index_method(reader: UtilityReader, *, unique: bool) -> str:
 def _read_operator_class(reader: UtilityReader) -> tuple[str | None, str]:
     """The name of the class, and its DDL with the parameters."""
     token = reader.token()
-    if token is None or token.is_symbol(",", ")") or token.is_word("asc", "desc", "nulls", "with"):
+    if reader.key in (END, ",", ")", "asc", "desc", "nulls", "with"):
         return None, ""
     name = read_qualified_name(reader, "an operator class")
     if not name.endswith("_ops"):

@@ -1,10 +1,11 @@
-"""Parses relation names and column lists in DDL."""
+"""Parses the names, column lists and short clauses that many statements share."""
 
 from collections.abc import Callable
 from typing import TypeVar
 
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.tokens import TokenKind
+from exdbsql.schema.syntax.reader import NUMBER
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 T = TypeVar("T")
@@ -35,8 +36,13 @@ def read_column_names(reader: UtilityReader) -> tuple[str, ...]:
 
 def read_located_columns(reader: UtilityReader) -> list[tuple[str, int]]:
     """Like `read_column_names`, with the offset of each name."""
-    found = reader.in_parentheses(lambda _: (reader.start, reader.name("a column")))
-    return [(name, start) for start, name in found]
+    return [(reader.name("a column"), token.start) for token in reader.items()]
+
+
+def read_constant(reader: UtilityReader, what: str) -> str:
+    """Like `UtilityReader.value`, but an integer loses its leading zeros. In a string, they would mean octal."""
+    is_number, value = reader.key == NUMBER, reader.value(what)
+    return (value.lstrip("0") or "0") if is_number and value.isdecimal() else value
 
 
 def read_dropped(reader: UtilityReader, read_name: Callable[[UtilityReader], T]) -> tuple[tuple[T, ...], bool, bool]:
@@ -52,23 +58,20 @@ def read_cascade(reader: UtilityReader) -> bool:
 
 def read_if_exists(reader: UtilityReader) -> bool:
     """Consumes IF EXISTS, if it comes next."""
-    if not _accept_if(reader, "exists"):
-        return False
-    reader.expect("exists")
-    return True
+    return _accept_if(reader, "exists")
 
 
 def read_if_not_exists(reader: UtilityReader) -> bool:
     """Consumes IF NOT EXISTS, if it comes next."""
-    if not _accept_if(reader, "not", "exists"):
-        return False
-    reader.expect("not", "exists")
-    return True
+    return _accept_if(reader, "not", "exists")
 
 
-def _accept_if(reader: UtilityReader, *expected: str) -> bool:
-    """Consumes IF before one of these words, or before one that is probably meant to be: ``if`` is a name elsewhere."""
+def _accept_if(reader: UtilityReader, *words: str) -> bool:
+    """Consume IF and the words. ``if`` is a name, unless one of them or a probable misspelling follows."""
     following = reader.token(1)
-    if not reader.next_is("if") or following is None or following.kind is not TokenKind.WORD:
+    if reader.key != "if" or following is None or following.kind is not TokenKind.WORD:
         return False
-    return did_you_mean(following.value, expected) is not None and reader.accept("if")
+    if is_clause := did_you_mean(following.value, words) is not None:
+        reader.take()
+        reader.expect(*words)
+    return is_clause

@@ -10,13 +10,14 @@ from exdbsql.schema.ddl.routine_names import (
     read_routine_name,
     read_type_text,
     stored_routine,
+    support_function,
 )
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import is_temporary_name
 from exdbsql.schema.lexer.tokens import TokenKind, tokenize
 from exdbsql.schema.model.ddl_statements import AlterRoutine
-from exdbsql.schema.model.routines import ESTIMATORS, INVALID_DEFINITION, Argument, Operation, Routine, RoutineName
+from exdbsql.schema.model.routines import ESTIMATORS, INVALID_DEFINITION, Argument, Operation, Routine
 from exdbsql.schema.types.sql_types import BOOLEAN
 from exdbsql.schema.types.utility_reader import UtilityReader
 
@@ -45,9 +46,7 @@ def read_create_operator(reader: UtilityReader) -> Routine:
     arguments = tuple(Argument("", options.pop(side)) for side in ("leftarg", "rightarg") if side in options)
     if len(arguments) == 1 and symbol in ("!", "?", "?|", "?&", "@?"):
         raise reader.unsupported(f"a prefix operator named {symbol}", at=token)
-    written = options.pop("function")
-    is_built_in = written[0][:-1] == ("pg_catalog",)
-    function = written[0][-1] if is_built_in else stored_routine(reader, written, RoutineName("support", "", arguments))
+    function = support_function(reader, options.pop("function"), arguments)
     operation = Operation(function, **options)
     return Routine(name, "operator", arguments, language="internal", volatility="immutable", operation=operation)
 
@@ -65,9 +64,8 @@ def read_alter_operator(reader: UtilityReader) -> AlterRoutine:
 
 
 def _read_options(reader: UtilityReader) -> dict[str, Any]:
-    reader.expect("(")
     options: dict[str, Any] = {}
-    while not options or reader.accept(","):
+    for _ in reader.items():
         name = "join" if reader.accept("join") else reader.name("an attribute")
         if name in ("hashes", "merges"):
             options[name] = not reader.accept("=") or BOOLEAN.parse(reader.take().value)
@@ -75,7 +73,6 @@ def _read_options(reader: UtilityReader) -> dict[str, Any]:
         reader.expect("=")
         name = _SYNONYMS.get(name, name)
         options[name] = _read_value(reader, name)
-    reader.expect(")")
     return options
 
 

@@ -12,7 +12,7 @@ from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_actions import AlterAction, SetReplicaIdentity
 from exdbsql.schema.model.expressions import check_expression, policy_expression
 from exdbsql.schema.model.publications import ACTIONS, IDENTITY_KINDS, Members, PublicationMember, publication_name
-from exdbsql.schema.types.utility_reader import UtilityReader
+from exdbsql.schema.types.utility_reader import REPEATED_OPTION, UtilityReader
 
 
 def read_publication_statement(reader: UtilityReader) -> ddl.DdlStatement | None:
@@ -88,7 +88,7 @@ def _read_options(reader: UtilityReader) -> dict[str, Any]:
         else:
             fields["via_root"] = value in ("true", "on", "1")
     if len(fields) < len(options):
-        raise _malformed("conflicting or redundant options")
+        raise _malformed(REPEATED_OPTION)
     return fields
 
 

@@ -3,29 +3,26 @@
 from typing import Any
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.ddl.routine_names import read_function_parts, stored_routine
+from exdbsql.schema.ddl.routine_names import read_function_parts, support_function
 from exdbsql.schema.ddl.storage import read_collation_name, read_qualified_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import truncate_name
 from exdbsql.schema.lexer.stored_names import bare_name, sibling_name
-from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.range_types import SUBTYPES, RangeType
 from exdbsql.schema.types.type_names import read_declared_type
-from exdbsql.schema.types.utility_reader import UtilityReader
+from exdbsql.schema.types.utility_reader import REPEATED_OPTION, UtilityReader
 
 
 def read_range(reader: UtilityReader, name: str) -> RangeType:
     """What follows AS RANGE."""
-    reader.expect("(")
     options: dict[str, Any] = {}
-    while not options or reader.accept(","):
+    for _ in reader.items():
         option = "collation" if reader.accept("collation") else reader.name("an attribute")
         if option in options:
-            raise ProgrammingError("conflicting or redundant options", sqlstate=sqlstate.SYNTAX_ERROR)
+            raise ProgrammingError(REPEATED_OPTION, sqlstate=sqlstate.SYNTAX_ERROR)
         reader.expect("=")
         options[option] = _read_value(reader, option)
-    reader.expect(")")
     if "subtype" not in options:
         raise ProgrammingError('type attribute "subtype" is required', sqlstate=sqlstate.SYNTAX_ERROR)
     bound, collation = options["subtype"], options.get("collation")
@@ -56,9 +53,7 @@ def _read_value(reader: UtilityReader, option: str) -> str:
                 raise reader.unsupported(f"a range over the type {subtype}", at=token)
             return subtype.definition.short_name
         case "subtype_diff":
-            written = read_function_parts(reader)
-            is_built_in = written[0][:-1] == ("pg_catalog",)
-            return written[0][-1] if is_built_in else stored_routine(reader, written, RoutineName("support", ""))
+            return support_function(reader, read_function_parts(reader))
         case "subtype_opclass":
             return read_qualified_name(reader, "an operator class")
         case "collation":

@@ -20,19 +20,22 @@ from exdbsql.schema.types.type_names import (
 )
 from exdbsql.schema.types.utility_reader import UtilityReader
 
+WrittenName = tuple[tuple[str, ...], int, int]
+"""The parts of a name, and its offsets."""
+
 ROUTINE_KINDS: Final = ("function", "procedure", "routine", "aggregate", "operator")
 _SECOND_WORDS: Final = ("precision", "varying", "with", "without", "array", "default", "order")
 """Words after which the preceding word is a type, and not the name of an argument."""
 
 
-def read_function_parts(reader: UtilityReader) -> tuple[tuple[str, ...], int, int]:
-    """Consume the possibly qualified name of a routine. Return its parts and its offsets."""
+def read_function_parts(reader: UtilityReader) -> WrittenName:
+    """Consume the possibly qualified name of a routine."""
     start = reader.start
     word = reader.accept_one_of(*FUNCTION_NAME_WORDS)
     return (word,) if word else reader.dotted_name("a function name"), start, reader.end
 
 
-def read_operator_parts(reader: UtilityReader) -> tuple[tuple[str, ...], int, int]:
+def read_operator_parts(reader: UtilityReader) -> WrittenName:
     """Like `read_function_parts`, for ``[schema.]symbol`` or the quoted stored name of an operator."""
     start, schema = reader.start, []
     if reader.peek() == ".":
@@ -61,13 +64,17 @@ def _read_operands(reader: UtilityReader) -> tuple[Argument, ...]:
     return tuple(Argument("", one) for one in types)
 
 
-def stored_routine(
-    reader: UtilityReader, written: tuple[tuple[str, ...], int, int], wanted: RoutineName | None = None
-) -> str:
+def stored_routine(reader: UtilityReader, written: WrittenName, wanted: RoutineName | None = None) -> str:
     """The stored name of the routine that is `wanted`, or else of a new one."""
     if isinstance(reader, ResolvingReader):
         return reader.routine_name(*written, wanted)
     return reader.object_name(*written)
+
+
+def support_function(reader: UtilityReader, written: WrittenName, arguments: tuple[Argument, ...] | None = None) -> str:
+    """The name of a built-in function, or the stored name of a routine, for an aggregate, an operator or a range."""
+    *schema, name = written[0]
+    return name if schema == ["pg_catalog"] else stored_routine(reader, written, RoutineName("support", "", arguments))
 
 
 def read_routine_name(reader: UtilityReader, kind: str) -> RoutineName:
@@ -122,22 +129,18 @@ def _is_named(reader: UtilityReader) -> bool:
 
 
 def _read_default(reader: UtilityReader) -> str:
-    start, depth = reader.start, 0
-    while (token := reader.token()) is not None and not (depth == 0 and token.is_symbol(",", ")")):
-        depth += reader.take().is_symbol("(", "[") - token.is_symbol(")", "]")
-    span = start, max(start, reader.end)
-    return reader.parsed(span, lambda text: default_expression(text, None) or canonical_text(text))
+    return reader.parsed(reader.skip_item(), lambda text: default_expression(text, None) or canonical_text(text))
 
 
 def read_type_text(reader: UtilityReader) -> str:
     """Consume a type. ``table.column%TYPE`` and the existence of a user-defined type are left to the statement."""
     length = 1
-    while (dot := reader.token(length)) is not None and dot.is_symbol("."):
+    while reader.peek(length) == ".":
         length += 2
-    start, first, last, after = reader.start, reader.token(), reader.token(length - 1), reader.token(length)
+    start, first, last = reader.start, reader.token(), reader.token(length - 1)
     if first is None or last is None or last.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
         raise reader.error(expected="a type")
-    if after is not None and after.is_symbol("%"):
+    if reader.peek(length) == "%":
         table, column = reader.column_name("Specify the column as table.column%TYPE.")
         reader.take()
         reader.expect("type")
@@ -148,8 +151,7 @@ def read_type_text(reader: UtilityReader) -> str:
         return user_type_text(found.name) + _read_brackets(reader)
     if length == 1 or first.value == "pg_catalog":
         if last.value in UNRESERVED_TYPES:
-            for _ in range(length):
-                reader.take()
+            reader.move_to(reader.at + length)
             return quote_name(last.value) + _read_brackets(reader)
         if length > 1 or is_built_in(last.value.removeprefix("_")) or reader.next_is("double", "precision"):
             return str(read_declared_type(reader).unconstrained)

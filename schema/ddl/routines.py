@@ -28,22 +28,18 @@ from exdbsql.schema.model.ddl_statements import AlterRoutine, CreateRoutine, Ddl
 from exdbsql.schema.model.routines import INVALID_DEFINITION, Argument, Routine
 from exdbsql.schema.model.stored_calls import STATEMENT_WORDS
 from exdbsql.schema.syntax.parse import parse_expression, parse_statement
-from exdbsql.schema.syntax.reader import END, STRING
-from exdbsql.schema.types.utility_reader import UtilityReader
+from exdbsql.schema.syntax.reader import STRING
+from exdbsql.schema.types.utility_reader import REPEATED_OPTION, UtilityReader
 
-_FLAGS: Final[dict[tuple[str, ...], tuple[str, Any]]] = {
-    **{(word,): ("volatility", word) for word in ("immutable", "stable", "volatile")},
-    **{("parallel", word): ("parallel", word) for word in ("unsafe", "restricted", "safe")},
-    **{
-        (*external, "security", word): ("is_security_definer", word == "definer")
-        for external in ((), ("external",))
-        for word in ("definer", "invoker")
-    },
-    ("strict",): ("is_strict", True),
-    ("returns", "null", "on", "null", "input"): ("is_strict", True),
-    ("called", "on", "null", "input"): ("is_strict", False),
-    ("leakproof",): ("is_leakproof", True),
-    ("not", "leakproof"): ("is_leakproof", False),
+_FLAGS: Final[dict[str, tuple[str, Any]]] = {
+    **{word: ("volatility", word) for word in ("immutable", "stable", "volatile")},
+    **{f"parallel {word}": ("parallel", word) for word in ("unsafe", "restricted", "safe")},
+    **dict.fromkeys(("security definer", "external security definer"), ("is_security_definer", True)),
+    **dict.fromkeys(("security invoker", "external security invoker"), ("is_security_definer", False)),
+    **dict.fromkeys(("strict", "returns null on null input"), ("is_strict", True)),
+    "called on null input": ("is_strict", False),
+    "leakproof": ("is_leakproof", True),
+    "not leakproof": ("is_leakproof", False),
 }
 _OF_PROCEDURES: Final = ("language", "body", "is_security_definer")
 _OTHER_LANGUAGES: Final = ("c", "internal", "plperl", "plpython", "pltcl", "plv8", "pljava", "pllua", "plr", "plsh")
@@ -134,11 +130,10 @@ def _read_options(
         found = _read_option(reader) or (_read_definition(reader, options) if creating else None)
         if found is None:
             return options, tuple(settings)
-        with reader.locating(token):
-            if kind == "procedure" and found[0] not in _OF_PROCEDURES:
-                raise _invalid("invalid attribute in procedure definition")
-            if found[0] in options:
-                raise ProgrammingError("conflicting or redundant options", sqlstate=sqlstate.SYNTAX_ERROR)
+        if kind == "procedure" and found[0] not in _OF_PROCEDURES:
+            raise reader.invalid("invalid attribute in procedure definition", token, INVALID_DEFINITION)
+        if found[0] in options:
+            raise reader.invalid(REPEATED_OPTION, token)
         options[found[0]] = found[1]
 
 
@@ -152,7 +147,7 @@ def _read_option(reader: UtilityReader) -> tuple[str, Any] | None:
         return word.value, value
     if word := reader.accept_token("support", "transform", "window"):
         raise reader.unsupported(f"{word.value.upper()} for a function", at=word)
-    found = next((flag for words, flag in _FLAGS.items() if reader.accept(*words)), None)
+    found = _FLAGS.get(reader.accept_phrase(_FLAGS) or "")
     if found is None and reader.next_is("parallel"):
         message = 'parameter "parallel" must be SAFE, RESTRICTED, or UNSAFE'
         raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR)
@@ -213,10 +208,7 @@ def _read_standard_body(reader: UtilityReader) -> tuple[str, str] | None:
 
 
 def _read_body_part(reader: UtilityReader, *, is_expression: bool) -> str:
-    start = reader.start
-    while reader.key != END and not reader.next_is(";"):
-        reader.take()
-    span = start, max(start, reader.end)
+    span = reader.skip_until(";")
     reader.parsed(span, parse_expression if is_expression else parse_statement)
     return canonical_text(reader.slice(*span))
 

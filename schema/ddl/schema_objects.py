@@ -10,7 +10,7 @@ from exdbsql.schema.ddl.names import read_dropped, read_if_exists, read_if_not_e
 from exdbsql.schema.ddl.storage import read_collation_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
-from exdbsql.schema.lexer.stored_names import bare_name, sibling_name, split_name, stored_name
+from exdbsql.schema.lexer.stored_names import in_schema, sibling_name
 from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.canonical import canonical_text
@@ -18,7 +18,7 @@ from exdbsql.schema.model.schema_objects import PARTS, STATISTICS_KINDS, Collati
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.collations import is_libc_locale
 from exdbsql.schema.types.sql_types import BOOLEAN
-from exdbsql.schema.types.utility_reader import UtilityReader
+from exdbsql.schema.types.utility_reader import REPEATED_OPTION, UtilityReader
 
 _OPTIONS: Final = ("provider", "locale", "lc_collate", "lc_ctype", "deterministic", "version", "rules")
 _MAX_TARGET: Final = 10_000
@@ -45,8 +45,7 @@ def _read_change(reader: UtilityReader, kind: str, name: str) -> dict[str, objec
     if reader.accept("rename", "to"):
         return {"name": sibling_name(name, reader.name("a new name"))}
     if reader.accept("set", "schema"):
-        database, _, schema = split_name(reader.schema_name())
-        moved = stored_name(database, schema, bare_name(name))
+        moved = in_schema(reader.schema_name(), name)
         return {} if moved == name else {"name": moved}
     if kind == "collation":  # No version is recorded, because indexes follow the library by themselves.
         reader.expect("refresh", "version")
@@ -74,7 +73,7 @@ def _read_collation(reader: UtilityReader, name: str) -> Collation:
     if provider not in ("icu", "libc"):
         raise _invalid(f"unrecognized collation provider: {provider}")
     if "locale" in options and options.keys() & {"lc_collate", "lc_ctype"}:
-        raise ProgrammingError("conflicting or redundant options", sqlstate=sqlstate.SYNTAX_ERROR)
+        raise ProgrammingError(REPEATED_OPTION, sqlstate=sqlstate.SYNTAX_ERROR)
     locales = []
     for option in ("locale",) if provider == "icu" else ("lc_collate", "lc_ctype"):
         if (locale := options.get(option, options.get("locale"))) is None:
@@ -88,9 +87,8 @@ def _read_collation(reader: UtilityReader, name: str) -> Collation:
 
 
 def _read_options(reader: UtilityReader) -> dict[str, str]:
-    reader.expect("(")
     options: dict[str, str] = {}
-    while not options or reader.accept(","):
+    for _ in reader.items():
         name = reader.name("an attribute")
         if name not in _OPTIONS or name in options:
             problem = "is given twice" if name in options else "not recognized"
@@ -102,18 +100,15 @@ def _read_options(reader: UtilityReader) -> dict[str, str]:
         if (token := reader.token()) is None or token.kind is TokenKind.SYMBOL:
             raise reader.error(expected="a value")
         options[name] = reader.take().value
-    reader.expect(")")
     return options
 
 
 def _read_statistics(reader: UtilityReader, name: str) -> ExtendedStatistics:
     kinds, keys = set[str](), list[str]()
-    if reader.accept("("):
-        while not kinds or reader.accept(","):
-            kinds.add(kind := reader.name("a statistics kind"))
-            if kind not in STATISTICS_KINDS:
-                raise ProgrammingError(f'unrecognized statistics kind "{kind}"', sqlstate=sqlstate.SYNTAX_ERROR)
-        reader.expect(")")
+    for _ in reader.items() if reader.key == "(" else ():
+        kinds.add(kind := reader.name("a statistics kind"))
+        if kind not in STATISTICS_KINDS:
+            raise ProgrammingError(f'unrecognized statistics kind "{kind}"', sqlstate=sqlstate.SYNTAX_ERROR)
     reader.expect("on")
     while not keys or reader.accept(","):
         keys.append(

@@ -1,37 +1,35 @@
 """Parses CREATE, ALTER and DROP SEQUENCE, and the sequence options of identity columns."""
 
-from dataclasses import replace
-from typing import Any
+from typing import Any, Final
 
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import Identity
 from exdbsql.schema.types.type_names import read_type
-from exdbsql.schema.types.utility_reader import UtilityReader
+from exdbsql.schema.types.utility_reader import REPEATED_OPTION, UtilityReader
+
+_NUMBER_OPTIONS: Final = {
+    **dict.fromkeys(("increment by", "increment"), "increment"),
+    **dict.fromkeys(("start with", "start"), "start"),
+    "minvalue": "minimum",
+    "maxvalue": "maximum",
+    "cache": "cache",
+}
 
 
 def read_sequence_options(
     reader: UtilityReader, *, in_parentheses: bool = False, altering: bool = False
 ) -> SequenceOptions:
     """The options up to the first token that is none; with `in_parentheses` (identity columns) they may be missing."""
-    options = SequenceOptions()
     if in_parentheses and not reader.accept("("):
-        return options
-    given: set[str] = set()
-    while True:
-        token = reader.token()
-        found = _read_option(reader, in_parentheses=in_parentheses, altering=altering)
-        if found is None:
-            break
-        with reader.locating(token):
-            if found[0] in given:
-                raise ProgrammingError("conflicting or redundant options", sqlstate=sqlstate.SYNTAX_ERROR)
-        given.add(found[0])
-        options = replace(options, **{found[0]: found[1]})
+        return SequenceOptions()
+    given: dict[str, Any] = {}
+    while (at := reader.token()) and (found := _read_option(reader, in_parentheses=in_parentheses, altering=altering)):
+        if found[0] in given:
+            raise reader.invalid(REPEATED_OPTION, at)
+        given[found[0]] = found[1]
     if in_parentheses:
         reader.expect(")")
-    return options
+    return SequenceOptions(**given)
 
 
 def read_identity_kind(reader: UtilityReader) -> Identity:
@@ -55,8 +53,7 @@ def read_identity_changes(reader: UtilityReader) -> tuple[Identity | None, Seque
         if found is None or found[0] in ("type", "owned_by"):
             raise reader.error(expected="DEFAULT, NOT NULL, DATA TYPE, GENERATED or a sequence option")
         if found[0] in given:
-            with reader.locating(token):
-                raise ProgrammingError("conflicting or redundant options", sqlstate=sqlstate.SYNTAX_ERROR)
+            raise reader.invalid(REPEATED_OPTION, token)
         given[found[0]] = found[1]
     return given.pop("identity", None), SequenceOptions(**given)
 
@@ -76,17 +73,8 @@ def _read_option(reader: UtilityReader, *, in_parentheses: bool, altering: bool)
     if altering and reader.accept("restart"):
         with_number = reader.accept("with") or reader.next_is_number()
         return "restart", reader.integer("a number") if with_number else True
-    for word, option, filler in (
-        ("increment", "increment", "by"),
-        ("start", "start", "with"),
-        ("minvalue", "minimum", None),
-        ("maxvalue", "maximum", None),
-        ("cache", "cache", None),
-    ):
-        if reader.accept(word):
-            if filler is not None:
-                reader.accept(filler)
-            return option, reader.integer("a number")
+    if phrase := reader.accept_phrase(_NUMBER_OPTIONS):
+        return _NUMBER_OPTIONS[phrase], reader.integer("a number")
     return None
 
 

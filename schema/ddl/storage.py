@@ -8,7 +8,6 @@ from typing import Any, Final, get_args
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
-from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model.conflict_policy import NO_POLICY, not_distributed, parse_policy
 from exdbsql.schema.model.counters import parse_counters
 from exdbsql.schema.model.ddl_actions import StorageSetting
@@ -40,18 +39,15 @@ def read_parameter(reader: UtilityReader, any_name: bool, further: tuple[str, ..
     value = "true"
     if reader.accept("="):
         sign = "-" if reader.accept("-") else ""
-        if (following := reader.token()) is None or following.kind in (TokenKind.SYMBOL, TokenKind.PARAMETER):
-            raise reader.error(expected="a value")
-        value = sign + reader.take().value
+        value = sign + reader.value()
     if name not in ("on_conflict", "counters"):  # they can contain a quoted name
         value = value.lower()
     if name == "oids" and value not in ("false", "off", "0"):
         raise reader.unsupported("WITH OIDS", at=token)
     known = *_PARAMETERS, *further
     if not (any_name or name in known or name.startswith(("autovacuum_", "vacuum_"))):
-        with reader.locating(token):
-            code, hint = sqlstate.INVALID_PARAMETER_VALUE, did_you_mean(name, known)
-            raise ProgrammingError(f'unrecognized parameter "{name}"', sqlstate=code, hint=hint)
+        hint = did_you_mean(name, known)
+        raise reader.invalid(f'unrecognized parameter "{name}"', token, sqlstate.INVALID_PARAMETER_VALUE, hint)
     return name, value
 
 
@@ -130,9 +126,7 @@ def accept_column_storage(reader: UtilityReader, *prefix: str) -> bool:
 
 def read_collation_name(reader: UtilityReader) -> str:
     """Consume the name of a collation. Return the stored name of a user-defined one, which need not exist."""
-    token, dot, last = map(reader.token, range(3))
-    name = last if dot is not None and dot.is_symbol(".") else token
-    if token is not None and name is not None and (token.value == "pg_catalog" or is_collation(name.value)):
+    if (parts := reader.next_name()) and (parts[0] == "pg_catalog" or is_collation(parts[-1])):
         return read_qualified_name(reader, "a collation")
     return reader.entry_name("collations")
 
@@ -144,9 +138,7 @@ def read_collation(reader: UtilityReader, sql_type: SqlType | None = None) -> st
         return None
     name = read_collation_name(reader)
     if sql_type is not None and not (sql_type.element or sql_type).is_text:
-        with reader.locating(token):
-            message = f"collations are not supported by type {sql_type}"
-            raise ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH)
+        raise reader.invalid(f"collations are not supported by type {sql_type}", token, sqlstate.DATATYPE_MISMATCH)
     return None if name == "default" else name
 
 
@@ -191,5 +183,4 @@ def read_table_setting(reader: UtilityReader) -> StorageSetting | None:
                 counters=() if "counters" in names else None,
             )
     fixed = "set logged", "set unlogged", "set without cluster", "set without oids", "set access method heap"
-    found = any(reader.accept(*words.split()) for words in fixed)
-    return StorageSetting() if found or accept_tablespace(reader, "set") else None
+    return StorageSetting() if reader.accept_phrase(fixed) or accept_tablespace(reader, "set") else None

@@ -133,10 +133,7 @@ def read_on_commit(reader: UtilityReader) -> OnCommit | None:
     """Consumes ON COMMIT ..., if it comes next."""
     if not reader.accept("on", "commit"):
         return None
-    for action in OnCommit:
-        if reader.accept(*action.value.lower().split()):
-            return action
-    raise reader.error(expected="PRESERVE ROWS, DELETE ROWS or DROP")
+    return OnCommit(reader.expect_phrase((one.value for one in OnCommit), "PRESERVE ROWS, DELETE ROWS or DROP"))
 
 
 def _read_options(
@@ -145,8 +142,7 @@ def _read_options(
     """What follows the closing parenthesis: the kind, if it was not given before the word TABLE."""
     if second := reader.accept_token(*_KIND_WORDS):
         if kind is not None:
-            with reader.locating(second):
-                raise ProgrammingError("the table kind is specified more than once", sqlstate=sqlstate.SYNTAX_ERROR)
+            raise reader.invalid("the table kind is specified more than once", second)
         kind = second
         later = accept_storage(reader)
         parameters = StorageSetting(
@@ -181,12 +177,9 @@ def _read_elements(reader: UtilityReader, draft: TableDraft) -> tuple[list[str],
         raise reader.unsupported("CREATE TABLE AS")
     if reader.next_is("of"):
         raise reader.unsupported("CREATE TABLE ... " + reader.take().value.upper())
-    reader.expect("(")
-    is_empty = reader.next_is(")")
     elements: list[str] = []
     clauses: list[LikeClause] = []
-    while not is_empty:
-        start = reader.start
+    for first in reader.items(may_be_empty=True):
         if reader.accept("like"):
             clauses.append(LikeClause(read_relation_name(reader), _read_like_options(reader), len(elements)))
         else:
@@ -196,10 +189,7 @@ def _read_elements(reader: UtilityReader, draft: TableDraft) -> tuple[list[str],
                 reader.accept("not", "valid")  # A new table has no rows, so the constraint is valid.
             else:
                 read_column(reader, draft)
-            elements.append(reader.text[start : reader.end])
-        if not reader.accept(","):
-            break
-    reader.expect(")")
+            elements.append(reader.text[first.start : reader.end])
     if not clauses:  # With LIKE, the complete statement is read again.
         _apply_not_null(draft)
     return elements, clauses

@@ -4,10 +4,9 @@ from typing import cast
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.foreign_keys import read_timing
-from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
+from exdbsql.schema.ddl.names import read_constant, read_if_exists, read_relation_name
 from exdbsql.schema.ddl.routine_names import read_function_parts, stored_routine
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model.ddl_actions import SetFiring
 from exdbsql.schema.model.ddl_statements import AlterTrigger, CreateTrigger, DdlStatement, DropTrigger
 from exdbsql.schema.model.expressions import trigger_condition
@@ -61,10 +60,8 @@ def read_firing(reader: UtilityReader) -> SetFiring | None:
 
 def _read_trigger(reader: UtilityReader, *, is_constraint: bool) -> Trigger:
     name = reader.name("a trigger name")
-    timings = ("after",) if is_constraint else ("before", "after", "instead of")
-    timing = next((one for one in timings if reader.accept(*one.split())), None)
-    if timing is None:
-        raise reader.error(expected=" or ".join(timings).upper())
+    timings = ("AFTER",) if is_constraint else ("BEFORE", "AFTER", "INSTEAD OF")
+    timing = reader.expect_phrase(timings, " OR ".join(timings))
     events, columns = _read_events(reader)
     reader.expect("on")
     relation = read_relation_name(reader)
@@ -76,14 +73,14 @@ def _read_trigger(reader: UtilityReader, *, is_constraint: bool) -> Trigger:
     condition = None
     if reader.accept("when"):
         condition = reader.parsed(reader.inside_parentheses(), trigger_condition)
-    if not (reader.accept("execute", "function") or reader.accept("execute", "procedure")):
-        raise reader.error(expected="EXECUTE FUNCTION")
+    reader.expect_phrase(("execute function", "execute procedure"), "EXECUTE FUNCTION")
     written = read_function_parts(reader)
     *schema, function = written[0]
     if function not in BUILT_IN_TRIGGER_FUNCTIONS or schema not in ([], ["pg_catalog"]):
         function = stored_routine(reader, written, RoutineName("function", "", ()))
+    arguments = tuple(read_constant(reader, "a constant") for _ in reader.items(may_be_empty=True))
     return Trigger(
-        *(name, relation, cast(Timing, timing.upper()), events, function, for_each_row, _read_arguments(reader)),
+        *(name, relation, cast(Timing, timing), events, function, for_each_row, arguments),
         *(columns, condition, tables.get("old"), tables.get("new"), is_constraint, *timing_of_check),
     )
 
@@ -97,7 +94,7 @@ def _read_events(reader: UtilityReader) -> tuple[tuple[Event, ...], tuple[str, .
             raise reader.error(expected="INSERT, UPDATE, DELETE or TRUNCATE")
         if event.value.upper() in events:
             message = f'duplicate trigger events specified at or near "{reader.text[event.start : event.end]}"'
-            raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR, position=event.start, statement=reader.text)
+            raise reader.invalid(message, event)
         events.append(event.value.upper())
         if event.is_word("update") and reader.accept("of"):
             columns = reader.list_of(lambda _: reader.name("a column"))
@@ -129,16 +126,3 @@ def _read_level(reader: UtilityReader, *, is_constraint: bool) -> bool:
         return False
     reader.accept("each")
     return reader.expect_one_of("row", "statement", expected="ROW or STATEMENT") == "row"
-
-
-def _read_arguments(reader: UtilityReader) -> tuple[str, ...]:
-    reader.expect("(")
-    arguments: list[str] = []
-    while reader.accept(",") if arguments else not reader.next_is(")"):
-        if (token := reader.token()) is None or token.kind in (TokenKind.SYMBOL, TokenKind.PARAMETER):
-            raise reader.error(expected="a constant")
-        is_integer = token.kind is TokenKind.NUMBER and token.value.isdecimal()
-        arguments.append((token.value.lstrip("0") or "0") if is_integer else token.value)
-        reader.take()
-    reader.expect(")")
-    return tuple(arguments)

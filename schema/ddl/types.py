@@ -6,7 +6,6 @@ from exdbsql.schema.changes.type_rules import require_new_type
 from exdbsql.schema.ddl.names import read_cascade, read_if_exists, read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.ranges import read_range
 from exdbsql.schema.ddl.storage import read_collation
-from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import (
     AddLabel,
     AlterType,
@@ -40,13 +39,11 @@ def read_create_type(reader: UtilityReader) -> CreateType:
         return CreateType(read_range(reader, name))
     if not reader.accept("as", "enum"):
         raise reader.unsupported("a type other than an enum, a range or a composite type")
-    reader.expect("(")
     labels: list[str] = []
-    while reader.accept(",") if labels else not reader.next_is(")"):
-        with reader.locating(reader.start):
+    for token in reader.items(may_be_empty=True):
+        with reader.locating(token):
             labels.append(_read_label(reader))
             check_labels(labels)
-    reader.expect(")")
     return CreateType(enum_type(name, labels))
 
 
@@ -88,8 +85,7 @@ def _read_attributes(reader: UtilityReader) -> list[Attribute]:
             reader.expect(",")
         token, name = reader.token(), reader.name("an attribute name")
         if name in found:
-            with reader.locating(token):
-                raise ProgrammingError(f'column "{name}" specified more than once', sqlstate=DUPLICATE_COLUMN)
+            raise reader.invalid(f'column "{name}" specified more than once', token, DUPLICATE_COLUMN)
         found[name] = _read_attribute(reader, name)
     return list(found.values())
 
@@ -97,9 +93,7 @@ def _read_attributes(reader: UtilityReader) -> list[Attribute]:
 def _read_attribute(reader: UtilityReader, name: str) -> Attribute:
     token, declared = reader.token(), read_routine_type(reader)
     if is_pseudo(declared):
-        with reader.locating(token):
-            message = f'column "{name}" has pseudo-type {declared}'
-            raise ProgrammingError(message, sqlstate=INVALID_TABLE_DEFINITION)
+        raise reader.invalid(f'column "{name}" has pseudo-type {declared}', token, INVALID_TABLE_DEFINITION)
     made, token = attribute(name, declared), reader.token()
     collation = read_collation(reader, made.type) or (made.domain.collation if made.domain else None)
     if collation not in (None, *CODE_POINT_COLLATIONS):

@@ -43,7 +43,7 @@ def read_create_view(reader: UtilityReader, *, or_replace: bool, is_temporary: b
         raise reader.error(expected="a list of columns")
     options, check_option = _read_options(reader) if reader.accept("with") else ({}, None)
     reader.expect("as")
-    if not any(reader.next_is(word) for word in ("select", "with", "values", "table")) and not reader.next_is("("):
+    if reader.key not in ("select", "with", "values", "table", "("):
         raise reader.error(expected="a query")
     start = reader.start
     while reader.key != END and not any(reader.next_is(*words) for words in _CHECK_OPTIONS):

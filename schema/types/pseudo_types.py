@@ -7,12 +7,11 @@ from collections.abc import Mapping
 from functools import cache
 from typing import Final
 
-from exdbsql.schema.lexer.tokens import tokenize
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import RECORD, SqlType
-from exdbsql.schema.types.type_names import is_built_in, read_declared_type
+from exdbsql.schema.types.type_names import is_built_in, parse_declared_type, read_declared_type
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 VOID: Final = SqlType("void")
@@ -60,7 +59,4 @@ def _built_in_type(name: str) -> SqlType:
 
 
 def _parsed(text: str, types: Mapping[str, SqlType]) -> SqlType:
-    reader = UtilityReader(text, tokenize(text), types=types)
-    found = read_routine_type(reader)
-    reader.expect_end()
-    return found.unconstrained
+    return parse_declared_type(text, types, _PSEUDO_TYPES).unconstrained

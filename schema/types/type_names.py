@@ -137,10 +137,10 @@ def parse_type(text: str, types: Mapping[str, SqlType] = _NO_TYPES) -> SqlType:
     return base_and_domain(parse_declared_type(text, types))[0]
 
 
-def parse_declared_type(text: str, types: Mapping[str, SqlType]) -> SqlType:
-    """Like `parse_type`, but a domain is not replaced by its base type."""
+def parse_declared_type(text: str, types: Mapping[str, SqlType], further: Mapping[str, SqlType] = _NO_TYPES) -> SqlType:
+    """Like `parse_type`, but a domain is not replaced by its base type. `further` has more built-in types."""
     reader = UtilityReader(text, tokenize(text), types=types)
-    found = read_declared_type(reader)
+    found = read_declared_type(reader, further)
     reader.expect_end()
     return found
 
@@ -154,7 +154,7 @@ def read_declared_type(reader: UtilityReader, further: Mapping[str, SqlType] = _
     """Like `read_type`, but a domain is not replaced by its base type. `further` has more built-in types."""
     _read_database(reader)
     token = reader.token()
-    if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
+    if token is None or not reader.is_label():
         raise reader.error(expected="a type")
     found = (
         read_folder_type(reader)
@@ -163,10 +163,11 @@ def read_declared_type(reader: UtilityReader, further: Mapping[str, SqlType] = _
         or read_user_array(reader)
     )
     if found is None:
-        if (folder := unreserved_folder((parts := _next_name(reader))[-1])) is not None:
+        if (folder := unreserved_folder((parts := reader.next_name())[-1])) is not None:
             with reader.locating(token):
                 raise invisible_type(parts, folder)
-        _read_schema(reader, token)
+        if reader.peek() == "." and token.value in ("pg_catalog", "public"):
+            reader.move_to(reader.at + 2)
         with reader.locating(reader.token() or token):
             name = reader.take()
             found = further.get(name.value) or read_plain_type(reader, name)
@@ -188,34 +189,27 @@ def user_array_element(parts: Sequence[str], types: Mapping[str, SqlType]) -> Sq
 
 def read_user_array(reader: UtilityReader) -> SqlType | None:
     """Consume the name that ``pg_type`` has for the array of a user-defined type, if one comes next."""
-    parts, start = _next_name(reader), reader.start
+    parts, start = reader.next_name(), reader.start
     if (element := user_array_element(parts, reader.types)) is None:
         return None
-    *_, name = (reader.take() for _ in range(2 * len(parts) - 1))
+    name = reader.take_name()
     reader.replacements[start, name.end] = f" {quote_name(element.name)}[] "
     return _array_type(reader, name, element)
 
 
 def read_standard_domain(reader: UtilityReader) -> SqlType | None:
     """Consume the name of a domain of ``information_schema``, if one comes next."""
-    found = standard_domain(parts := _next_name(reader))
-    for _ in range(2 * len(parts) - 1 if found else 0):
-        reader.take()
+    if (found := standard_domain(reader.next_name())) is not None:
+        reader.take_name()
     return found
-
-
-def _next_name(reader: UtilityReader) -> tuple[str, ...]:
-    first, dot, last = map(reader.token, range(3))
-    is_qualified = dot is not None and dot.is_symbol(".")
-    return tuple(token.value for token in (first, last)[: 1 + is_qualified] if token is not None)
 
 
 def read_folder_type(reader: UtilityReader) -> SqlType | None:
     """Consume the type of an `unreserved_folder` with its modifiers, if one comes next."""
-    parts, start = _next_name(reader), reader.start
+    parts, start = reader.next_name(), reader.start
     if not names_folder_type(parts, reader.types):
         return None
-    *_, name = (reader.take() for _ in range(2 * len(parts) - 1))
+    name = reader.take_name()
     if parts[0] != "pg_catalog":
         reader.replacements[start, name.end] = f" pg_catalog.{quote_name(name.value)}"
     with reader.locating(name):
@@ -224,20 +218,10 @@ def read_folder_type(reader: UtilityReader) -> SqlType | None:
 
 def _read_database(reader: UtilityReader) -> None:
     """Consume the first part of ``database.schema.type``."""
-    if all(dot and dot.is_symbol(".") for dot in map(reader.token, (1, 3))) and isinstance(reader.types, TypeScope):
+    if reader.peek() == reader.peek(3) == "." and isinstance(reader.types, TypeScope):
         name, dot = reader.take(), reader.take()
         reader.types.require_database(name.value)
         reader.replacements[name.start, dot.end] = " "
-
-
-def _read_schema(reader: UtilityReader, token: Token) -> str | None:
-    """Consumes ``pg_catalog.`` or ``public.``, and gives it."""
-    dot = reader.token(1)
-    if dot is None or not dot.is_symbol(".") or token.value not in ("pg_catalog", "public"):
-        return None
-    reader.take()
-    reader.take()
-    return token.value
 
 
 def read_array_suffix(reader: UtilityReader) -> bool:
@@ -287,20 +271,16 @@ def read_plain_type(reader: UtilityReader, token: Token) -> SqlType:
 
 def _registered(reader: UtilityReader, token: Token) -> SqlType:
     definition = TYPES.by_spelling[token.value]
-    if definition.layout[0] == "D" and definition.binary is not None and reader.accept("("):
-        precision = _seconds_precision(reader, token.value)
-        reader.expect(")")
-        return SqlType(definition.name, precision=precision)
+    if definition.layout[0] == "D" and definition.binary is not None and reader.key == "(":
+        return SqlType(definition.name, precision=_seconds_precision(reader, token.value))
     if definition.modifier is None:
         return _plain(definition.name)
     if (varying := TYPES.by_name.get(f"{token.value} varying")) is not None and reader.accept("varying"):
         definition = varying
     assert definition.modifier is not None
-    length = definition.modifier.default if token.kind is TokenKind.WORD else None
-    if reader.accept("("):
-        length = _bounded(reader, f"length for type {definition.short_name}", 1, definition.modifier.maximum)
-        reader.expect(")")
-    return SqlType(definition.name, length=length)
+    default = definition.modifier.default if token.kind is TokenKind.WORD else None
+    length = _modifier(reader, f"length for type {definition.short_name}", 1, definition.modifier.maximum)
+    return SqlType(definition.name, length=length or default)
 
 
 def _numeric(reader: UtilityReader) -> SqlType:
@@ -314,9 +294,7 @@ def _numeric(reader: UtilityReader) -> SqlType:
 
 def _text_with_length(reader: UtilityReader, name: str) -> SqlType:
     varying = name == "varchar" or (name in ("character", "char") and reader.accept("varying"))
-    if reader.accept("("):
-        length = _bounded(reader, "length for type " + ("varchar" if varying else "char"), 1, MAX_LENGTH)
-        reader.expect(")")
+    if length := _modifier(reader, "length for type " + ("varchar" if varying else "char"), 1, MAX_LENGTH):
         return t.varchar(length) if varying else t.char(length)
     if name == "bpchar":
         return SqlType("character", trimmed=True)
@@ -324,67 +302,49 @@ def _text_with_length(reader: UtilityReader, name: str) -> SqlType:
 
 
 def _temporal(reader: UtilityReader, name: str) -> SqlType:
-    precision = None
-    if reader.accept("("):
-        precision = _seconds_precision(reader, name)
-        reader.expect(")")
-    zoned = name == "timestamptz"
-    if not zoned and reader.accept("with", "time", "zone"):
-        zoned = True
-    elif not zoned:
-        reader.accept("without", "time", "zone")
-    if name == "time":
-        return SqlType(f"time {'with' if zoned else 'without'} time zone", precision=precision)
-    return SqlType(f"timestamp {'with' if zoned else 'without'} time zone", precision=precision)
+    precision = _seconds_precision(reader, name)
+    zone = "with time zone" if name == "timestamptz" else reader.accept_phrase(("with time zone", "without time zone"))
+    return SqlType(f"{name.removesuffix('tz')} {zone or 'without time zone'}", precision=precision)
 
 
-def _seconds_precision(reader: UtilityReader, name: str) -> int:
+def _seconds_precision(reader: UtilityReader, name: str) -> int | None:
     """As in PostgreSQL, a precision above 6 means 6."""
-    precision = _bounded(reader, f"{name} precision", 0, 2**31 - 1)
-    return min(precision, 6)
+    precision = _modifier(reader, f"{name} precision", 0, 2**31 - 1)
+    return precision and min(precision, 6)
 
 
 def _interval(reader: UtilityReader) -> SqlType:
-    start = reader.token()
-    fields = _interval_fields(reader)
-    with reader.locating(start):
-        if fields is not None and fields not in FIELDS:
-            message = f"invalid interval qualifier {fields.upper()}"
-            raise ProgrammingError(
-                message, sqlstate=sqlstate.SYNTAX_ERROR, hint=f"Valid qualifiers are {', '.join(sorted(FIELDS))}."
-            )
-    precision = None
-    if (fields is None or fields.endswith("second")) and reader.accept("("):
-        precision = _seconds_precision(reader, "interval")
-        reader.expect(")")
+    start, fields = reader.token(), reader.accept_one_of(*_INTERVAL_UNITS)
+    if fields and reader.accept("to"):
+        fields += " to " + reader.expect_one_of(*_INTERVAL_UNITS, expected="an interval field")
+        if fields not in FIELDS:
+            hint = f"Valid qualifiers are {', '.join(sorted(FIELDS))}."
+            raise reader.invalid(f"invalid interval qualifier {fields.upper()}", start, hint=hint)
+    precision = _seconds_precision(reader, "interval") if fields is None or fields.endswith("second") else None
     return SqlType("interval", precision=precision, fields=fields)
-
-
-def _interval_fields(reader: UtilityReader) -> str | None:
-    """Consumes ``DAY``, ``DAY TO SECOND``."""
-    first = reader.accept_one_of(*_INTERVAL_UNITS)
-    if first is None or not reader.accept("to"):
-        return first and first
-    last = reader.expect_one_of(*_INTERVAL_UNITS, expected="an interval field")
-    return f"{first} to {last}"
 
 
 def _float(reader: UtilityReader) -> SqlType:
     """``float(p)``: p counts bits; up to 24 real, up to 53 double precision."""
+    bits = _modifier(reader, "precision for type float", 1, 53)
+    return t.REAL if bits and bits <= 24 else t.DOUBLE
+
+
+def _modifier(reader: UtilityReader, what: str, low: int, high: int) -> int | None:
+    """Consume a number in parentheses, if one comes next."""
     if not reader.accept("("):
-        return t.DOUBLE
-    bits = _bounded(reader, "precision for type float", 1, 53)
+        return None
+    value = _bounded(reader, what, low, high)
     reader.expect(")")
-    return t.REAL if bits <= 24 else t.DOUBLE
+    return value
 
 
 def _bounded(reader: UtilityReader, what: str, low: int, high: int) -> int:
     token = reader.token()
     value = reader.integer("a whole number")
     if not low <= value <= high:
-        with reader.locating(token):
-            message = f"{what} {value} must be between {low} and {high}"
-            raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        message = f"{what} {value} must be between {low} and {high}"
+        raise reader.invalid(message, token, sqlstate.INVALID_PARAMETER_VALUE)
     return value
 
 
@@ -392,8 +352,7 @@ def _unknown(reader: UtilityReader, token: Token) -> Exception:
     name = token.value
     if name in _MISSING:
         return reader.unsupported(f"the type {name}", at=token, hint=_MISSING[name])
-    following = reader.token()
-    if following is not None and following.is_symbol("."):
+    if reader.key == ".":
         name += reader.take().value + reader.take().value
     if name in _MISSING_UNRESERVED:
         return reader.unsupported(f"the type {name}", at=token)

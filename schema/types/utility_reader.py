@@ -1,18 +1,21 @@
 """`UtilityReader`, which adds stored names and user-defined types to the token reader."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from itertools import count
 from types import MappingProxyType
-from typing import TypeVar
+from typing import Final, TypeVar
 
-from exdbsql.schema.errors import Error
+from exdbsql.schema.errors import Error, Hint, ProgrammingError
 from exdbsql.schema.lexer.identifiers import NOT_A_NAME, check_name, quote_name
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, SEPARATOR, TEMPORARY_SCHEMA, temporary_name
 from exdbsql.schema.lexer.tokens import Token
+from exdbsql.schema.sqlstate import SYNTAX_ERROR
 from exdbsql.schema.syntax.reader import END, NUMBER, STRING, Reader
 from exdbsql.schema.types.sql_types import SqlType
 
 T = TypeVar("T")
+REPEATED_OPTION: Final = "conflicting or redundant options"
 
 
 class UtilityReader(Reader):
@@ -46,6 +49,25 @@ class UtilityReader(Reader):
         """Consume a symbol or a phrase of keywords, or raise a syntax error at its beginning."""
         if not self.accept(*keys):
             raise self.error(expected=" ".join(keys).upper() if keys[0].isidentifier() else f'"{keys[0]}"')
+
+    def accept_phrase(self, phrases: Iterable[str]) -> str | None:
+        """Consume and return the first of these sequences of keywords that comes next. Their case is ignored."""
+        return next((phrase for phrase in phrases if self.accept(*phrase.lower().split())), None)
+
+    def expect_phrase(self, phrases: Iterable[str], expected: str) -> str:
+        """Like `accept_phrase`, but raise a syntax error if none comes next."""
+        if (found := self.accept_phrase(phrases)) is None:
+            raise self.error(expected=expected)
+        return found
+
+    def items(self, *, may_be_empty: bool = False) -> Iterator[Token]:
+        """Consume a list in parentheses. Yield the first token of each item, which the caller must consume."""
+        self.expect("(")
+        has_more = not (may_be_empty and self.key == ")")
+        while has_more:
+            yield self.tokens[self.at]
+            has_more = self.accept(",")
+        self.expect(")")
 
     def name(self, what: str = "a name") -> str:
         """Consumes an identifier. `what` describes it in the hint of a syntax error."""
@@ -106,10 +128,19 @@ class UtilityReader(Reader):
         """Consume the name of a database, which is "" for the default one."""
         return "" if not new and self.accept("default") else self.name("a database name")
 
+    def next_name(self) -> tuple[str, ...]:
+        """The parts of the next tokens, if they are taken for ``[schema.]name``."""
+        tokens = self.token(), self.token(2) if self.peek() == "." else None
+        return tuple(token.value for token in tokens if token)
+
+    def take_name(self) -> Token:
+        """Consume the `next_name`, and return its last token."""
+        self.move_to(self.at + 2 * len(self.next_name()) - 2)
+        return self.take()
+
     def user_type(self, is_built_in: Callable[[str], bool]) -> SqlType | None:
         """Consume the name of a user-defined type, if one comes next."""
-        tokens = [token for ahead in range(3 if self.peek() == "." else 1) if (token := self.token(ahead))]
-        parts = tuple(token.value for token in tokens[::2])
+        start, parts = self.start, self.next_name()
         if (len(parts) == 1 and is_built_in(parts[0])) or self.next_is("double", "precision"):
             return None
         made = self.types.get(SEPARATOR.join(parts))
@@ -117,8 +148,7 @@ class UtilityReader(Reader):
             made = plain
         if made is None:
             return None
-        self.move_to(self.at + len(tokens))
-        self.note_name(made.name, parts, tokens[0].start, tokens[-1].end)
+        self.note_name(made.name, parts, start, self.take_name().end)
         return made
 
     def note_name(self, stored: str, parts: tuple[str, ...], start: int, end: int) -> None:
@@ -142,17 +172,31 @@ class UtilityReader(Reader):
         """Consume a string constant."""
         return self.expect_one_of(STRING, expected=what)
 
+    def value(self, what: str = "a value") -> str:
+        """Consume a word, a quoted name, a string or an unsigned number."""
+        if not (self.is_label() or self.key in (STRING, NUMBER)):
+            raise self.error(expected=what)
+        return self.take().value
+
     def rest(self, what: str) -> str:
         """Consume the rest of the statement, which must not be empty. Return its text."""
         if self.key == END:
             raise self.error(expected=what)
-        return self.slice(*self.skip_rest())
+        return self.slice(*self.skip_until())
 
-    def skip_rest(self) -> tuple[int, int]:
-        """Consume the rest of the statement, and return its offsets."""
+    def skip_until(self, *keys: str) -> tuple[int, int]:
+        """Consume the tokens before one of these keys, or else the rest of the statement. Return their offsets."""
         start = self.start
-        self.move_to(self.keys.index(END, self.at))
-        return start, self.end
+        self.move_to(next(at for at in count(self.at) if self.keys[at] == END or self.keys[at] in keys))
+        return start, max(start, self.end)
+
+    def skip_item(self) -> tuple[int, int]:
+        """Like `skip_until`, up to the comma or the parenthesis that ends an item of a list."""
+        start, depth = self.start, 0
+        while self.key != END and (depth or self.key not in (",", ")")):
+            depth += (self.key in ("(", "[")) - (self.key in (")", "]"))
+            self.take()
+        return start, max(start, self.end)
 
     def inside_parentheses(self) -> tuple[int, int]:
         """Consumes a parenthesised group; gives the offsets of what is between the outer parentheses."""
@@ -187,6 +231,11 @@ class UtilityReader(Reader):
                 problem.position = token if isinstance(token, int) else (token or self.tokens[-1]).start
                 problem.statement = self.text
             raise
+
+    def invalid(self, message: str, at: Token | None, code: str = SYNTAX_ERROR, hint: Hint = None) -> ProgrammingError:
+        """An error at a token. None stands for the end of the statement."""
+        position = (at or self.tokens[-1]).start
+        return ProgrammingError(message, sqlstate=code, hint=hint, position=position, statement=self.text)
 
     def _hint(self, expected: str | None) -> str | None:
         return f"Expected {expected} here." if expected else None

@@ -50,9 +50,7 @@ def read_explain(sql: str) -> ExplainOptions | None:
         return None
     reader = UtilityReader(sql, tokenize(sql))
     reader.take()
-    second = reader.token(1)
-    is_query = second is None or second.is_word("select", "values", "with", "table") or second.is_symbol("(")
-    if reader.next_is("(") and not is_query:
+    if reader.key == "(" and reader.peek() not in (END, "select", "values", "with", "table", "("):
         given = _in_parentheses(reader)
     else:
         given = {"analyze": bool(reader.accept_one_of("analyze", "analyse")), "verbose": bool(reader.accept("verbose"))}
@@ -70,16 +68,14 @@ def read_explain(sql: str) -> ExplainOptions | None:
 
 
 def _in_parentheses(reader: UtilityReader) -> dict[str, Any]:
-    reader.expect("(")
     given: dict[str, Any] = {}
-    while not given or reader.accept(","):
+    for _ in reader.items():
         if _ends_option(reader):
             raise reader.error(expected="an option")
         token = reader.take()
         name = "analyze" if token.value == "analyse" else token.value
         with reader.locating(token):
             given[name] = _value(name, None if _ends_option(reader) else reader.take().value)
-    reader.expect(")")
     return given
 
 

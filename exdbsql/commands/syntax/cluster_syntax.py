@@ -36,19 +36,13 @@ def read_alter_cluster(reader: UtilityReader) -> AlterCluster:
     Raises:
         ProgrammingError: something else follows (42601).
     """
-    if reader.accept("detach"):
-        return AlterCluster(DETACH)
+    if action := reader.accept_phrase((DETACH, STOP, UPGRADE, FORCE_RECOVERY)):
+        return AlterCluster(action)
     if reader.accept("attach"):
         return AlterCluster(ATTACH, reader.accept("discard", "local", "changes"))
     if reader.accept("join"):
         cluster_id = _read_cluster_id(reader)
         return AlterCluster(JOIN, reader.accept("discard", "local", "changes"), cluster_id=cluster_id)
-    if reader.accept("stop"):
-        return AlterCluster(STOP)
-    if reader.accept("upgrade"):
-        return AlterCluster(UPGRADE)
-    if reader.accept("force", "recovery"):
-        return AlterCluster(FORCE_RECOVERY)
     if reader.accept("remove", "node"):
         return AlterCluster(REMOVE_NODE, node=reader.integer("a node id"))
     if reader.accept("admit", "site"):

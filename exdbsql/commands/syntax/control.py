@@ -64,7 +64,7 @@ from exdbsql.common.result import Parameters
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.ddl.access import LOOKAHEAD, is_access_statement, read_oid
 from exdbsql.schema.ddl.comments import read_comment_text
-from exdbsql.schema.ddl.names import read_cascade
+from exdbsql.schema.ddl.names import read_cascade, read_constant
 from exdbsql.schema.ddl.storage import accept_tablespace
 from exdbsql.schema.ddl.table import accept_storage, accept_temporary, read_on_commit
 from exdbsql.schema.errors import ProgrammingError
@@ -454,15 +454,10 @@ def _role_clause(reader: UtilityReader) -> str:
 
 
 def _reset(reader: UtilityReader) -> Control:
-    if reader.accept("all"):
-        return SetVariable("all", None, tag="RESET")
-    if reader.accept("time", "zone"):
-        return SetVariable("timezone", None, tag="RESET")
-    if reader.accept("transaction", "isolation", "level"):
-        return SetVariable("transaction_isolation", None, tag="RESET")
-    if clause := _role_clause(reader):
-        return SetVariable(clause, None, tag="RESET")
-    return SetVariable(_setting_name(reader), None, tag="RESET")
+    special = {"all": "all", "time zone": "timezone", "transaction isolation level": "transaction_isolation"}
+    phrase = reader.accept_phrase(special)
+    name = special[phrase] if phrase else _role_clause(reader) or _setting_name(reader)
+    return SetVariable(name, None, tag="RESET")
 
 
 def _discard(reader: UtilityReader) -> Control:
@@ -472,18 +467,14 @@ def _discard(reader: UtilityReader) -> Control:
 
 def _lock(reader: UtilityReader) -> Control:
     reader.accept("table")
-    tables: list[tuple[tuple[str, ...], str]] = []
-    only = []
-    while not tables or reader.accept(","):
-        only.append(reader.next_is("only"))
-        tables.append(_table_and_text(reader))
+    parts, texts, only = zip(*reader.list_of(_table), strict=True)
     mode = ACCESS_EXCLUSIVE_LOCK
     if reader.accept("in"):
         mode = next((one for one, words in KEYWORDS.items() if reader.accept(*words.split(), "mode")), 0)
         if not mode:
             raise reader.error(expected="a lock mode, such as SHARE MODE")
-    named = tuple((".".join(parts), text) for parts, text in tables)
-    return LockTables(named, mode, not reader.accept("nowait"), tuple(parts for parts, _ in tables), tuple(only))
+    named = tuple(zip(map(".".join, parts), texts, strict=True))
+    return LockTables(named, mode, not reader.accept("nowait"), parts, only)
 
 
 def _listen(reader: UtilityReader) -> Control:
@@ -513,23 +504,17 @@ def _set_constraints(reader: UtilityReader) -> Control:
 
 def _truncate(reader: UtilityReader) -> Control:
     reader.accept("table")
-    tables: list[tuple[str, ...]] = []
-    only = []
-    while not tables or reader.accept(","):
-        only.append(reader.next_is("only"))
-        tables.append(_table_and_text(reader)[0])
-    restart = reader.accept("restart", "identity")
-    if not restart:
-        reader.accept("continue", "identity")
-    cascade = read_cascade(reader)
-    return Truncate(tuple(map(".".join, tables)), restart, cascade, tuple(tables), tuple(only))
+    parts, _, only = zip(*reader.list_of(_table), strict=True)
+    restart = reader.accept_phrase(("restart identity", "continue identity")) == "restart identity"
+    return Truncate(tuple(map(".".join, parts)), restart, read_cascade(reader), parts, only)
 
 
-def _table_and_text(reader: UtilityReader) -> tuple[tuple[str, ...], str]:
-    """The name of a table and its text, without ONLY or ``*``."""
-    in_parentheses = reader.accept("only") and reader.accept("(")
+def _table(reader: UtilityReader) -> tuple[tuple[str, ...], str, bool]:
+    """The name of a table, its text without ONLY or ``*``, and whether it has ONLY."""
+    only = reader.accept("only")
+    in_parentheses = only and reader.accept("(")
     start = reader.start
-    found = reader.dotted_name("the name of a table"), reader.slice(start, reader.end)
+    found = reader.dotted_name("the name of a table"), reader.slice(start, reader.end), only
     if in_parentheses:
         reader.expect(")")
     else:
@@ -608,24 +593,19 @@ def _dotted(reader: UtilityReader, name: str) -> str:
 
 def _value(reader: UtilityReader) -> str:
     sign = "-" if not reader.accept("+") and reader.accept("-") else ""
-    token = reader.token()
-    if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME, TokenKind.STRING, TokenKind.NUMBER):
-        raise reader.error(expected="a value")
-    value = reader.take().value
-    is_integer = token.kind is TokenKind.NUMBER and value.isdecimal()
-    return sign + ((value.lstrip("0") or "0") if is_integer else value)  # in a string, a leading zero means octal
+    return sign + read_constant(reader, "a value")
 
 
 def _show(reader: UtilityReader) -> Control:
     position = reader.start
     words: list[str] = []
-    while (token := reader.token()) is not None:
-        if token.kind is TokenKind.STRING and words:
-            words.append(reader.take().value)
-            continue
-        if token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
+    while reader.key != END:
+        if reader.key == STRING and words:
+            words.append(reader.string())
+        elif reader.is_label():
+            words.append(_dotted(reader, reader.take().value))
+        else:
             raise reader.error(expected="what to show")
-        words.append(_dotted(reader, reader.take().value))
     if not words:
         raise reader.error(
             expected="CLUSTER, NODES, QUORUM, UNSHIPPED, TABLES, COLUMNS, INDEXES, CREATE TABLE, ALL or a setting"

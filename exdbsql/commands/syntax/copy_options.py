@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.files.encodings import python_encoding
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
@@ -150,8 +150,3 @@ def _check_null(options: CopyOptions) -> None:
         raise NotSupportedError("COPY delimiter must not appear in the NULL specification")
     if options.is_csv and options.quote in options.null:
         raise NotSupportedError("CSV quote character must not appear in the NULL specification")
-
-
-def repeated() -> Error:
-    """An option was given twice."""
-    return ProgrammingError("conflicting or redundant options", sqlstate=states.SYNTAX_ERROR)

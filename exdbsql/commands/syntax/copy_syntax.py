@@ -13,13 +13,11 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final
 
-from exdbsql.commands.syntax.copy_options import BINARY, CSV, EVERY, TEXT, CopyOptions, options_of, repeated
+from exdbsql.commands.syntax.copy_options import BINARY, CSV, EVERY, TEXT, CopyOptions, options_of
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.reader import END, STRING
-from exdbsql.schema.types.utility_reader import UtilityReader
+from exdbsql.schema.types.utility_reader import REPEATED_OPTION, UtilityReader
 
 
 @lazy_dataclass(frozen=True)
@@ -113,29 +111,23 @@ def _options(reader: UtilityReader) -> dict[str, Any]:
 
 
 def _option_list(reader: UtilityReader) -> dict[str, Any]:
-    reader.expect("(")
     given: dict[str, Any] = {}
-    while not given or reader.accept(","):
-        at = reader.start
-        name = _word_or_string(reader)
-        read = _NEWER.get(name)
-        with reader.locating(at):
-            if read is None:
-                raise ProgrammingError(f'option "{name}" not recognized', sqlstate=states.SYNTAX_ERROR)
-            if name in given:
-                raise repeated()
-        given[name] = read(reader)
-    reader.expect(")")
+    for at in reader.items():
+        name = reader.value()
+        if name not in _NEWER:
+            raise reader.invalid(f'option "{name}" not recognized', at)
+        if name in given:
+            raise reader.invalid(REPEATED_OPTION, at)
+        given[name] = _NEWER[name](reader)
     return given
 
 
 def _older_options(reader: UtilityReader, given: dict[str, Any]) -> dict[str, Any]:
     while reader.key != END and not reader.next_is("where"):
-        at = reader.start
+        at = reader.token()
         name, value = _older_option(reader)
         if name in given:
-            with reader.locating(at):
-                raise repeated()
+            raise reader.invalid(REPEATED_OPTION, at)
         given[name] = value
     return given
 
@@ -145,10 +137,9 @@ def _older_option(reader: UtilityReader) -> tuple[str, Any]:
         return "format", CSV
     if reader.accept("header"):
         return "header", _header(reader) if reader.next_is_number() else 1
-    for name in ("delimiter", "null", "quote", "escape", "encoding"):
-        if reader.accept(name):
-            reader.accept("as")
-            return name, _string(reader)
+    if name := reader.accept_one_of("delimiter", "null", "quote", "escape", "encoding"):
+        reader.accept("as")
+        return name, _string(reader)
     if reader.accept("force", "quote"):
         return "force_quote", EVERY if reader.accept("*") else _names(reader)
     if reader.accept("force", "not", "null"):
@@ -170,21 +161,12 @@ def _string(reader: UtilityReader) -> str:
     return reader.string("a string in quotes")
 
 
-def _word_or_string(reader: UtilityReader) -> str:
-    token = reader.token()
-    if token is None or token.kind not in (TokenKind.STRING, TokenKind.WORD, TokenKind.QUOTED_NAME, TokenKind.NUMBER):
-        raise reader.error(expected="a value")
-    return reader.take().value
-
-
 def _format(reader: UtilityReader) -> str:
-    at = reader.start
-    name = _word_or_string(reader)
-    with reader.locating(at):
-        if name not in (TEXT, CSV, BINARY):
-            message = f'COPY format "{name}" not recognized'
-            hint = "The shell's \\copy reads and writes Parquet files." if name == "parquet" else None
-            raise ProgrammingError(message, sqlstate=states.INVALID_PARAMETER_VALUE, hint=hint)
+    at = reader.token()
+    name = reader.value()
+    if name not in (TEXT, CSV, BINARY):
+        hint = "The shell's \\copy reads and writes Parquet files." if name == "parquet" else None
+        raise reader.invalid(f'COPY format "{name}" not recognized', at, states.INVALID_PARAMETER_VALUE, hint)
     return name
 
 
@@ -192,8 +174,8 @@ def _header(reader: UtilityReader) -> int | str:
     """The number of header lines, or "match"."""
     if reader.key in (",", ")"):
         return 1
-    at = reader.start
-    word = _word_or_string(reader).lower()
+    at = reader.token()
+    word = reader.value().lower()
     if word in ("true", "on"):
         return 1
     if word in ("false", "off"):
@@ -202,8 +184,7 @@ def _header(reader: UtilityReader) -> int | str:
         return int(word)
     if word == "match":
         return word
-    with reader.locating(at):
-        raise ProgrammingError('header requires a Boolean value or "match"', sqlstate=states.SYNTAX_ERROR)
+    raise reader.invalid('header requires a Boolean value or "match"', at)
 
 
 def _boolean(reader: UtilityReader) -> bool:

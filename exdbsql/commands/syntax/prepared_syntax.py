@@ -76,12 +76,9 @@ def read_execute(reader: UtilityReader) -> Execute:
 
 
 def _argument(reader: UtilityReader) -> str:
-    depth, start = 0, reader.start
-    while depth or reader.key not in (",", ")"):
-        if reader.key == END:
-            raise reader.error(expected="a closing parenthesis")
-        token = reader.take()
-        depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
+    start, _ = reader.skip_item()
+    if reader.key == END:
+        raise reader.error(expected="a closing parenthesis")
     return reader.slice(start, reader.start).strip()
 
 
