@@ -11,7 +11,12 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.foreign_keys import read_references, read_timing
 from exdbsql.schema.ddl.names import read_column_names, read_located_columns
 from exdbsql.schema.ddl.sequences import read_identity_kind, read_sequence_options
-from exdbsql.schema.ddl.storage import accept_column_storage, accept_parameters, accept_tablespace, read_collation
+from exdbsql.schema.ddl.storage import (
+    accept_column_storage,
+    accept_tablespace,
+    read_collation,
+    read_parameters,
+)
 from exdbsql.schema.lexer.tokens import Token, TokenKind
 from exdbsql.schema.model.expressions import default_expression
 from exdbsql.schema.model.sequences import SequenceOptions
@@ -266,7 +271,8 @@ def _refuse_timing(reader: UtilityReader) -> None:
 
 def _read_key_options(reader: UtilityReader) -> tuple[bool, bool]:
     """Consume the storage options of a key's index, then return the result of `read_timing`."""
-    accept_parameters(reader)
+    if reader.accept("with"):
+        read_parameters(reader)
     accept_tablespace(reader, "using", "index")
     return read_timing(reader)
 

@@ -3,6 +3,8 @@
 Only the table parameters that PostgreSQL lacks are stored.
 """
 
+from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any, Final, get_args
 
 from exdbsql.schema import sqlstate
@@ -16,7 +18,16 @@ from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.utility_reader import UtilityReader
 
-_STORED: Final = ("storage", "on_conflict", "strict_conflicts", "on_error", "counters")
+TableParameters = dict[str, Any]
+"""The parameters that a statement gives. Each is a field of `Table` and of `StorageSetting`."""
+
+_DEFAULTS: Final[TableParameters] = {
+    "storage": "auto",
+    "on_conflict": NO_POLICY,
+    "strict_conflicts": False,
+    "on_error": "abort",
+    "counters": (),
+}
 _PARAMETERS: Final = (
     "fillfactor", "toast_tuple_target", "parallel_workers", "user_catalog_table", "log_autovacuum_min_duration", "oids",
     "deduplicate_items", "buffering", "fastupdate", "gin_pending_list_limit", "pages_per_range", "autosummarize",
@@ -24,13 +35,13 @@ _PARAMETERS: Final = (
 )  # fmt: skip
 
 
-def read_parameters(reader: UtilityReader, *, any_name: bool = False, further: tuple[str, ...] = ()) -> dict[str, str]:
+def read_parameters(reader: UtilityReader, *, any_name: bool = False, further: Iterable[str] = ()) -> dict[str, str]:
     """Consume ``(name [= value], ...)``. Without `any_name`, an unknown name raises ProgrammingError 22023."""
     found = reader.in_parentheses(lambda _: read_parameter(reader, any_name, further))
     return dict(found)
 
 
-def read_parameter(reader: UtilityReader, any_name: bool, further: tuple[str, ...]) -> tuple[str, str]:
+def read_parameter(reader: UtilityReader, any_name: bool, further: Iterable[str]) -> tuple[str, str]:
     """Consume one item of `read_parameters`."""
     token = reader.token()
     name = reader.name("a storage parameter")
@@ -51,23 +62,22 @@ def read_parameter(reader: UtilityReader, any_name: bool, further: tuple[str, ..
     return name, value
 
 
-def read_table_parameters(reader: UtilityReader) -> StorageSetting:
+def _read_table_parameters(reader: UtilityReader) -> TableParameters:
     """Consume the parameters of a table, and return those that have an effect."""
-    token = reader.token()
-    found = read_parameters(reader, further=_STORED)
+    parsers: dict[str, Callable[[str], Any]] = {
+        "storage": partial(_choice, "storage", StorageOption, '"auto", "memory", and "disk"'),
+        "on_error": partial(_choice, "on_error", ErrorAction, '"abort" and "quarantine"'),
+        "on_conflict": parse_policy,
+        "strict_conflicts": partial(_boolean, "strict_conflicts"),
+        "counters": parse_counters,
+    }
+    token, found = reader.token(), read_parameters(reader, further=parsers)
     with reader.locating(token):
-        storage = _choice(found, "storage", StorageOption, '"auto", "memory", and "disk"')
-        on_error = _choice(found, "on_error", ErrorAction, '"abort" and "quarantine"')
-        policy = parse_policy(found["on_conflict"]) if "on_conflict" in found else None
-        is_strict = _boolean("strict_conflicts", found["strict_conflicts"]) if "strict_conflicts" in found else None
-        counters = parse_counters(found["counters"]) if "counters" in found else None
-    return StorageSetting(
-        storage=storage, on_conflict=policy, strict_conflicts=is_strict, on_error=on_error, counters=counters
-    )
+        return {name: parse(found[name]) for name, parse in parsers.items() if name in found}
 
 
-def _choice(found: dict[str, str], name: str, choices: object, listed: str) -> Any:
-    if (value := found.get(name)) not in (None, *get_args(choices)):
+def _choice(name: str, choices: object, listed: str, value: str) -> str:
+    if value not in get_args(choices):
         message = f'invalid value for enum option "{name}": {value}'
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE, detail=f"Valid values are {listed}.")
     return value
@@ -80,31 +90,21 @@ def _boolean(name: str, value: str) -> bool:
     return value in ("true", "on", "yes", "1")
 
 
-def accept_table_parameters(reader: UtilityReader) -> StorageSetting:
+def accept_table_parameters(reader: UtilityReader) -> TableParameters:
     """Consume an optional ``WITH (...)`` of a table."""
     if reader.next_is("with", "oids"):
         raise reader.unsupported("WITH OIDS")
-    return read_table_parameters(reader) if reader.accept("with") else StorageSetting()
+    return _read_table_parameters(reader) if reader.accept("with") else {}
 
 
 def accept_view_parameters(reader: UtilityReader) -> StorageOption:
     """Consume an optional ``WITH (...)`` of a materialized view, and return its storage option."""
     parameters = accept_table_parameters(reader)
-    if parameters.on_conflict is not None:
-        raise not_distributed()
-    if parameters.strict_conflicts is not None:
-        raise not_distributed("strict_conflicts")
-    if parameters.on_error is not None:
-        raise not_distributed("on_error")
-    if parameters.counters:
-        raise not_distributed("counters")
-    return parameters.storage or "auto"
-
-
-def accept_parameters(reader: UtilityReader) -> None:
-    """Consume an optional ``WITH (...)`` of an index."""
-    if reader.accept("with"):
-        read_parameters(reader)
+    storage: StorageOption = parameters.pop("storage", "auto")
+    for name in _DEFAULTS:
+        if name in parameters:
+            raise not_distributed(name)
+    return storage
 
 
 def accept_tablespace(reader: UtilityReader, *prefix: str) -> bool:
@@ -171,16 +171,9 @@ def read_table_setting(reader: UtilityReader) -> StorageSetting | None:
         return StorageSetting(index=reader.name("an index name"))
     if reader.peek() == "(":
         if reader.accept("set"):
-            return read_table_parameters(reader)
+            return StorageSetting(**_read_table_parameters(reader))
         if reader.accept("reset"):
-            names = read_parameters(reader, further=_STORED)
-            policy = NO_POLICY if "on_conflict" in names else None
-            return StorageSetting(
-                storage="auto" if "storage" in names else None,
-                on_conflict=policy,
-                strict_conflicts=False if "strict_conflicts" in names else None,
-                on_error="abort" if "on_error" in names else None,
-                counters=() if "counters" in names else None,
-            )
+            names = read_parameters(reader, further=_DEFAULTS)
+            return StorageSetting(**{name: _DEFAULTS[name] for name in names if name in _DEFAULTS})
     fixed = "set logged", "set unlogged", "set without cluster", "set without oids", "set access method heap"
     return StorageSetting() if reader.accept_phrase(fixed) or accept_tablespace(reader, "set") else None

@@ -17,11 +17,10 @@ from exdbsql.schema.ddl.constraints import (
 from exdbsql.schema.ddl.exclusions import next_is_exclusion, read_exclusion
 from exdbsql.schema.ddl.names import read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.partitions import read_bound, read_partition_key, require_same_persistence
-from exdbsql.schema.ddl.storage import accept_table_parameters, accept_tablespace
+from exdbsql.schema.ddl.storage import TableParameters, accept_table_parameters, accept_tablespace
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.stored_names import is_temporary_name, temporary_name
 from exdbsql.schema.lexer.tokens import Token
-from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, SetDefault, SetNotNull, StorageSetting
 from exdbsql.schema.model.ddl_statements import CreatePartition, CreateTable, CreateTableLike, LikeClause
 from exdbsql.schema.model.expressions import check_expression, default_expression, generated_expression
@@ -91,25 +90,19 @@ def read_create_table(reader: UtilityReader, create: Token) -> CreateTable | Non
     if is_temporary:
         on_commit = read_on_commit(reader) or OnCommit.PRESERVE_ROWS
         accept_tablespace(reader)
-        _refuse_options(reader)
-    else:
-        kind, parameters = _read_options(reader, kind, parameters)
+    elif second := reader.accept_token(*_KIND_WORDS):
+        if kind is not None:
+            raise reader.invalid("the table kind is specified more than once", second)
+        kind, parameters = second, parameters | accept_storage(reader)
+    _refuse_options(reader, is_temporary=is_temporary)
     table = Table(0, draft.name, TableKind.REPLICATED, ()) if clauses else _finish(reader, draft, kind)
-    table = replace(
-        table,
-        storage=parameters.storage or "auto",
-        on_conflict=parameters.on_conflict or NO_POLICY,
-        strict_conflicts=bool(parameters.strict_conflicts),
-        on_error=parameters.on_error or "abort",
-        counters=parameters.counters or (),
-        partition_key=key,
-    )
+    table = replace(table, partition_key=key, **parameters)
     if on_commit is not None:
         table = replace(table, kind=TableKind.LOCAL, on_commit=on_commit)
     if partition is not None:
-        if parameters.strict_conflicts is not None or parameters.on_error:  # they override the parent's
-            setting = StorageSetting(strict_conflicts=parameters.strict_conflicts, on_error=parameters.on_error)
-            partition = replace(partition, actions=(*partition.actions, setting))
+        own = {name: parameters[name] for name in ("strict_conflicts", "on_error") if name in parameters}
+        if own:  # they override the parent's
+            partition = replace(partition, actions=(*partition.actions, StorageSetting(**own)))
         return replace(partition, table=table, if_not_exists=if_not_exists, declares_kind=kind is not None)
     if clauses:
         for _, span in (*draft.checks, *draft.generated):
@@ -136,39 +129,19 @@ def read_on_commit(reader: UtilityReader) -> OnCommit | None:
     return OnCommit(reader.expect_phrase((one.value for one in OnCommit), "PRESERVE ROWS, DELETE ROWS or DROP"))
 
 
-def _read_options(
-    reader: UtilityReader, kind: Token | None, parameters: StorageSetting
-) -> tuple[Token | None, StorageSetting]:
-    """What follows the closing parenthesis: the kind, if it was not given before the word TABLE."""
-    if second := reader.accept_token(*_KIND_WORDS):
-        if kind is not None:
-            raise reader.invalid("the table kind is specified more than once", second)
-        kind = second
-        later = accept_storage(reader)
-        parameters = StorageSetting(
-            storage=later.storage or parameters.storage,
-            on_conflict=later.on_conflict or parameters.on_conflict,
-            strict_conflicts=parameters.strict_conflicts if later.strict_conflicts is None else later.strict_conflicts,
-            on_error=later.on_error or parameters.on_error,
-            counters=later.counters or parameters.counters,
-        )
-    _refuse_options(reader)
-    if reader.key in ("engine", "strict"):
-        raise reader.error(hint=f"The column list can be followed by {', '.join(k.value for k in TableKind)}.")
-    return kind, parameters
-
-
-def accept_storage(reader: UtilityReader) -> StorageSetting:
+def accept_storage(reader: UtilityReader) -> TableParameters:
     """Consume the access method, storage parameters and tablespace of a table. Return the parameters."""
     reader.accept("using", "heap")
-    parameters = StorageSetting() if reader.accept("without", "oids") else accept_table_parameters(reader)
+    parameters = {} if reader.accept("without", "oids") else accept_table_parameters(reader)
     accept_tablespace(reader)
     return parameters
 
 
-def _refuse_options(reader: UtilityReader) -> None:
+def _refuse_options(reader: UtilityReader, *, is_temporary: bool) -> None:
     if reader.key in _REFUSED_TABLE_OPTIONS:
         raise reader.unsupported(_REFUSED_TABLE_OPTIONS[reader.key])
+    if reader.key in ("engine", "strict") and not is_temporary:
+        raise reader.error(hint=f"The column list can be followed by {', '.join(k.value for k in TableKind)}.")
 
 
 def _read_elements(reader: UtilityReader, draft: TableDraft) -> tuple[list[str], list[LikeClause]]:

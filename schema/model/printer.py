@@ -77,7 +77,7 @@ def attachment_sql(table: Table) -> list[str]:
 
 
 def storage_clause(
-    storage: StorageOption,
+    storage: StorageOption = "auto",
     on_conflict: ConflictPolicy = NO_POLICY,
     strict_conflicts: bool = False,
     on_error: ErrorAction = "abort",

@@ -30,7 +30,6 @@ from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import schema_of
 from exdbsql.schema.model.ddl_statements import CreateTable
-from exdbsql.schema.model.printer import storage_clause
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION, SYNTAX_ERROR
 from exdbsql.schema.types.collations import collate_sql
@@ -70,11 +69,7 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     kind, ending = f"{statement.kind} " if statement.kind else "", ""
     if statement.on_commit is not None:
         kind, ending = "TEMPORARY ", f" ON COMMIT {statement.on_commit.value}"
-    ending = (
-        storage_clause(statement.storage, statement.on_conflict, statement.strict_conflicts, statement.on_error)
-        + ending
-    )
-    text = f"CREATE {kind}TABLE {quote_name(statement.name)} ({', '.join(parts)}){ending}"
+    text = f"CREATE {kind}TABLE {quote_name(statement.name)} ({', '.join(parts)}){statement.with_clause}{ending}"
     (made,) = parse_ddl(text, transaction.dictionary.all_types)
     assert isinstance(made, CreateTable)
     pending = PendingRows(session.engine, made.table)

@@ -73,8 +73,8 @@ from exdbsql.schema.isolation.lock_modes import ACCESS_EXCLUSIVE_LOCK, KEYWORDS
 from exdbsql.schema.lexer.identifiers import quote_names
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA
 from exdbsql.schema.lexer.tokens import Token, TokenKind, scan, tokenize
-from exdbsql.schema.model.conflict_policy import NO_POLICY, ConflictPolicy
-from exdbsql.schema.model.table import ErrorAction, OnCommit, StorageOption
+from exdbsql.schema.model.printer import storage_clause
+from exdbsql.schema.model.table import OnCommit
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.reader import END, STRING
 from exdbsql.schema.types.sql_types import INTERVAL
@@ -214,6 +214,7 @@ class CreateTableAs:
         query: text of the query.
         with_data: whether its rows are stored.
         parts: the name as it was written.
+        with_clause: the text of the table parameters.
         parameters: the values of the query's placeholders in one execution.
         planned: in a routine, the plan of the query. `parameters` are then the values of its variables.
     """
@@ -226,12 +227,9 @@ class CreateTableAs:
     with_data: bool
     on_commit: OnCommit | None
     parts: tuple[str, ...]
+    with_clause: str
     parameters: Parameters = field(default=None, repr=False)
     planned: Any = field(default=None, repr=False)
-    storage: StorageOption = "auto"
-    on_conflict: ConflictPolicy = NO_POLICY
-    strict_conflicts: bool = False
-    on_error: ErrorAction = "abort"
 
 
 @lazy_dataclass(frozen=True)
@@ -549,7 +547,6 @@ def _create_table_as(reader: UtilityReader) -> Control | None:
             return None
     is_temporary |= name.startswith(f"{TEMPORARY_SCHEMA}.")
     parameters = accept_storage(reader)
-    storage, policy = parameters.storage or "auto", parameters.on_conflict or NO_POLICY
     on_commit = (read_on_commit(reader) or OnCommit.PRESERVE_ROWS) if is_temporary else None
     accept_tablespace(reader)
     if not reader.accept("as"):
@@ -564,25 +561,13 @@ def _create_table_as(reader: UtilityReader) -> Control | None:
         elif not reader.accept("with", "data"):
             reader.take()
             end = reader.end
-    if parameters.counters:
+    if "counters" in parameters:
         raise reader.unsupported("the parameter counters in CREATE TABLE AS")
     kind_word = "" if kind is None or is_temporary else kind.value.upper()
     name = name.removeprefix(f"{TEMPORARY_SCHEMA}.")
     query = reader.slice(start, end)
-    return CreateTableAs(
-        kind_word,
-        name,
-        tuple(columns),
-        if_not_exists,
-        query,
-        with_data,
-        on_commit,
-        parts,
-        storage=storage,
-        on_conflict=policy,
-        strict_conflicts=bool(parameters.strict_conflicts),
-        on_error=parameters.on_error or "abort",
-    )
+    clause = storage_clause(**parameters)
+    return CreateTableAs(kind_word, name, tuple(columns), if_not_exists, query, with_data, on_commit, parts, clause)
 
 
 def _dotted(reader: UtilityReader, name: str) -> str:
