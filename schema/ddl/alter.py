@@ -21,28 +21,7 @@ from exdbsql.schema.ddl.storage import accept_column_setting, read_collation, re
 from exdbsql.schema.ddl.table import constraints_of, read_column
 from exdbsql.schema.ddl.triggers import read_firing
 from exdbsql.schema.lexer.identifiers import quote_name
-from exdbsql.schema.model.ddl_actions import (
-    AddColumn,
-    AddConstraint,
-    AddIdentity,
-    AlterAction,
-    AlterConstraint,
-    DropColumn,
-    DropConstraint,
-    DropExpression,
-    DropIdentity,
-    RenameColumn,
-    RenameConstraint,
-    RenameTable,
-    SetDefault,
-    SetExpression,
-    SetIdentity,
-    SetNotNull,
-    SetType,
-    StorageSetting,
-    UseIndex,
-    ValidateConstraint,
-)
+from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model.ddl_statements import AlterTable
 from exdbsql.schema.model.expressions import check_expression, default_expression, generated_expression
 from exdbsql.schema.model.table import Check, IndexDef, UniqueKey
@@ -64,43 +43,43 @@ def read_alter_table(reader: UtilityReader) -> AlterTable:
         return AlterTable(name, (action,), if_exists)
     if reader.accept("rename"):
         return AlterTable(name, (_read_rename(reader),), if_exists, only=only)
-    actions = reader.list_of(lambda _: _read_action(reader, name))
-    return AlterTable(name, tuple(actions), if_exists, only=only)
+    listed = reader.list_of(lambda _: _read_action(reader, name))
+    return AlterTable(name, tuple(listed), if_exists, only=only)
 
 
-def _read_rename(reader: UtilityReader) -> AlterAction:
+def _read_rename(reader: UtilityReader) -> actions.AlterAction:
     if reader.accept("to"):
-        return RenameTable(reader.name("a table name"))
+        return actions.RenameTable(reader.name("a table name"))
     constraint = reader.accept("constraint")
     if not constraint:
         reader.accept("column")
     old = reader.name("a name")
     reader.expect("to")
     new = reader.name("a new name")
-    return RenameConstraint(old, new) if constraint else RenameColumn(old, new)
+    return actions.RenameConstraint(old, new) if constraint else actions.RenameColumn(old, new)
 
 
-def _read_action(reader: UtilityReader, table: str) -> AlterAction:
+def _read_action(reader: UtilityReader, table: str) -> actions.AlterAction:
     token = reader.token()
     if reader.accept("add"):
         if next_is_exclusion(reader):
-            return AddConstraint(read_exclusion(reader, TableDraft(table)))
+            return actions.AddConstraint(read_exclusion(reader, TableDraft(table)))
         if reader.key in _CONSTRAINT_WORDS:
             return _read_use_index(reader) or _read_add_constraint(reader, table)
         reader.accept("column")
         return _read_add_column(reader, table)
     if reader.accept("drop"):
         if reader.accept("constraint"):
-            return _read_drop(reader, DropConstraint)
+            return _read_drop(reader, actions.DropConstraint)
         reader.accept("column")
-        return _read_drop(reader, DropColumn)
+        return _read_drop(reader, actions.DropColumn)
     if reader.accept("alter"):
         if reader.accept("constraint"):
-            return AlterConstraint(reader.name("a constraint name"), *read_timing(reader))
+            return actions.AlterConstraint(reader.name("a constraint name"), *read_timing(reader))
         reader.accept("column")
         return _read_alter_column(reader, table)
     if reader.accept("validate", "constraint"):
-        return ValidateConstraint(reader.name("a constraint name"))
+        return actions.ValidateConstraint(reader.name("a constraint name"))
     if firing := read_firing(reader):
         return firing
     if switch := read_row_security(reader):
@@ -117,12 +96,14 @@ def _read_action(reader: UtilityReader, table: str) -> AlterAction:
     raise reader.unsupported(f"ALTER TABLE ... {' '.join(words).upper()}", at=token)
 
 
-def _read_drop(reader: UtilityReader, action: type[DropColumn] | type[DropConstraint]) -> AlterAction:
+def _read_drop(
+    reader: UtilityReader, action: type[actions.DropColumn] | type[actions.DropConstraint]
+) -> actions.AlterAction:
     if_exists = read_if_exists(reader)
     return action(reader.name("a name"), if_exists, read_cascade(reader))
 
 
-def _read_use_index(reader: UtilityReader) -> UseIndex | None:
+def _read_use_index(reader: UtilityReader) -> actions.UseIndex | None:
     """``[CONSTRAINT name] {PRIMARY KEY | UNIQUE} USING INDEX name``, if it comes next."""
     start = 2 if reader.next_is("constraint") else 0
     primary = reader.peek(start) == "primary"
@@ -131,10 +112,10 @@ def _read_use_index(reader: UtilityReader) -> UseIndex | None:
         return None
     name = reader.name("a constraint name") if reader.accept("constraint") else ""
     reader.expect(*words, "index")
-    return UseIndex(name, reader.name("an index name"), primary, *read_timing(reader))
+    return actions.UseIndex(name, reader.name("an index name"), primary, *read_timing(reader))
 
 
-def _read_add_constraint(reader: UtilityReader, table: str) -> AlterAction:
+def _read_add_constraint(reader: UtilityReader, table: str) -> actions.AlterAction:
     draft = TableDraft(table)
     if not read_table_constraint(reader, draft):
         raise reader.error(expected="FOREIGN KEY or NOT NULL")
@@ -149,16 +130,16 @@ def _read_add_constraint(reader: UtilityReader, table: str) -> AlterAction:
     return replace(action, constraint=replace(action.constraint, is_valid=False))
 
 
-def _add_not_null(reader: UtilityReader, draft: TableDraft) -> AlterAction:
+def _add_not_null(reader: UtilityReader, draft: TableDraft) -> actions.AlterAction:
     """PostgreSQL 18's ``ADD NOT NULL column``. With NOT VALID it becomes a CHECK, because old rows may have NULL."""
     (column,) = draft.not_null
     if not reader.accept("not", "valid"):
-        return SetNotNull(column, not_null=True)
+        return actions.SetNotNull(column, not_null=True)
     check = Check(next(iter(draft.constraint_names), ""), f"{quote_name(column)} IS NOT NULL", is_valid=False)
-    return AddConstraint(check, no_inherit=draft.no_inherit)
+    return actions.AddConstraint(check, no_inherit=draft.no_inherit)
 
 
-def _read_add_column(reader: UtilityReader, table: str) -> AddColumn:
+def _read_add_column(reader: UtilityReader, table: str) -> actions.AddColumn:
     if_not_exists = read_if_not_exists(reader)
     draft = TableDraft(table)
     read_column(reader, draft)
@@ -166,51 +147,53 @@ def _read_add_column(reader: UtilityReader, table: str) -> AddColumn:
     for _, span in draft.generated:
         column = replace(column, generated=reader.parsed(span, generated_expression, table, None, [column.name]))
     sequence = draft.sequences[0][1] if draft.sequences else None
-    return AddColumn(column, constraints_of(reader, draft), if_not_exists, sequence)
+    return actions.AddColumn(column, constraints_of(reader, draft), if_not_exists, sequence)
 
 
-def _read_alter_column(reader: UtilityReader, table: str) -> AlterAction:
+def _read_alter_column(reader: UtilityReader, table: str) -> actions.AlterAction:
     name = reader.name("a column")
     if reader.accept("type") or reader.accept("set", "data", "type"):
         return _read_set_type(reader, table, name)
     if reader.accept("set", "not", "null"):
-        return SetNotNull(name, not_null=True)
+        return actions.SetNotNull(name, not_null=True)
     if reader.accept("drop", "not", "null"):
-        return SetNotNull(name, not_null=False)
+        return actions.SetNotNull(name, not_null=False)
     if reader.accept("drop", "default"):
-        return SetDefault(name, None)
+        return actions.SetDefault(name, None)
     if reader.accept("set", "default"):
-        return SetDefault(name, reader.parsed(skip_to_next_action(reader), default_expression, None))
+        return actions.SetDefault(name, reader.parsed(skip_to_next_action(reader), default_expression, None))
     if accept_column_setting(reader):
-        return StorageSetting(column=name)
+        return actions.StorageSetting(column=name)
     if reader.accept("set", "expression"):
         reader.expect("as")
-        return SetExpression(name, reader.parsed(reader.inside_parentheses(), generated_expression, table, None))
+        return actions.SetExpression(
+            name, reader.parsed(reader.inside_parentheses(), generated_expression, table, None)
+        )
     if reader.accept("drop", "expression"):
-        return DropExpression(name, read_if_exists(reader))
+        return actions.DropExpression(name, read_if_exists(reader))
     return _read_identity_action(reader, name)
 
 
-def _read_identity_action(reader: UtilityReader, name: str) -> AlterAction:
+def _read_identity_action(reader: UtilityReader, name: str) -> actions.AlterAction:
     if reader.accept("add", "generated"):
         identity = read_identity_kind(reader)
         reader.expect("as", "identity")
-        return AddIdentity(name, identity, read_sequence_options(reader, in_parentheses=True))
+        return actions.AddIdentity(name, identity, read_sequence_options(reader, in_parentheses=True))
     if reader.accept("drop", "identity"):
-        return DropIdentity(name, read_if_exists(reader))
+        return actions.DropIdentity(name, read_if_exists(reader))
     if reader.key in ("set", "restart"):
-        return SetIdentity(name, *read_identity_changes(reader))
+        return actions.SetIdentity(name, *read_identity_changes(reader))
     token = reader.token()
     raise reader.unsupported("ALTER COLUMN ... " + (token.value.upper() if token else ""))
 
 
-def _read_set_type(reader: UtilityReader, table: str, name: str) -> SetType:
+def _read_set_type(reader: UtilityReader, table: str, name: str) -> actions.SetType:
     sql_type, domain = base_and_domain(read_declared_type(reader))
     collation = domain.collation if domain and not reader.next_is("collate") else read_collation(reader, sql_type)
     if not reader.accept("using"):
-        return SetType(name, sql_type, domain=domain, collation=collation)
+        return actions.SetType(name, sql_type, domain=domain, collation=collation)
     using = reader.parsed(skip_to_next_action(reader), check_expression, table, None, "transform expressions")
-    return SetType(name, sql_type, using, domain, collation)
+    return actions.SetType(name, sql_type, using, domain, collation)
 
 
 @overridable

@@ -12,8 +12,10 @@ from exdbsql.schema.types.utility_reader import UtilityReader
 _WHOLE = ("table", "index", "sequence", "type", "view")
 
 
-def read_comment(reader: UtilityReader) -> DdlStatement:
-    """What follows COMMENT."""
+def read_comment(reader: UtilityReader) -> DdlStatement | None:
+    """Consume COMMENT, if it comes next."""
+    if not reader.accept("comment"):
+        return None
     reader.expect("on")
     target = tuple(token.value for token in (reader.token(), reader.token(1)) if token is not None)
     if target == ("schema", "public") and reader.accept("schema"):

@@ -1,12 +1,27 @@
-"""Parses CREATE INDEX: the method, key columns and expressions, operator classes, sort order, options and WHERE.
+"""Parses the statements on indexes: the method, key parts, operator classes, sort order, options and WHERE.
 
 The engine checks the method and the classes (:mod:`exdbsql.engine.mvcc.indexing.index_methods`).
 """
 
-from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists, read_table_name
-from exdbsql.schema.ddl.storage import accept_tablespace, read_collation_name, read_parameters, read_qualified_name
+from exdbsql.schema.ddl.names import (
+    read_column_names,
+    read_dropped,
+    read_if_exists,
+    read_if_not_exists,
+    read_relation_name,
+    read_table_name,
+)
+from exdbsql.schema.ddl.storage import (
+    accept_column_setting,
+    accept_tablespace,
+    read_collation_name,
+    read_parameters,
+    read_qualified_name,
+)
+from exdbsql.schema.ddl.unsupported import unsupported_action
 from exdbsql.schema.lexer.identifiers import quote_name
-from exdbsql.schema.model.ddl_statements import CreateIndex
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.expressions import check_expression
 from exdbsql.schema.model.printer import options_sql
 from exdbsql.schema.model.table import BUILT_IN_METHODS, IndexColumn, IndexDef
@@ -17,10 +32,36 @@ from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 
-def read_create_index(reader: UtilityReader) -> CreateIndex:
-    """What follows CREATE, from [UNIQUE] INDEX on."""
-    unique = reader.accept("unique")
-    reader.expect("index")
+def read_index_statement(reader: UtilityReader) -> ddl.DdlStatement | None:
+    """The next statement if it is one of this module's. Otherwise nothing is consumed."""
+    if (unique := reader.accept("create", "unique", "index")) or reader.accept("create", "index"):
+        return _read_create(reader, unique=unique)
+    if reader.accept("drop", "index"):
+        reader.accept("concurrently")
+        return ddl.DropIndex(*read_dropped(reader, read_relation_name))
+    return _read_alter(reader) if reader.accept("alter", "index") else None
+
+
+def _read_alter(reader: UtilityReader) -> ddl.DdlStatement:
+    if_exists, name = read_if_exists(reader), read_relation_name(reader)
+    if reader.accept("rename", "to"):
+        return ddl.AlterIndex(name, reader.name(), if_exists)
+    if reader.accept("attach", "partition"):
+        return ddl.AttachIndex(name, read_relation_name(reader))
+    if reader.peek() == "(" and (verb := reader.accept_one_of("set", "reset")):
+        given = tuple((key, value if verb == "set" else None) for key, value in read_parameters(reader).items())
+        return ddl.AlterIndex(name, bare_name(name), if_exists, given)
+    if reader.accept("alter"):
+        reader.accept("column")
+        reader.integer("a column number")
+        if not accept_column_setting(reader):
+            raise reader.error(expected="SET STATISTICS")
+    elif not accept_tablespace(reader, "set"):
+        raise unsupported_action(reader, "ALTER INDEX")
+    return ddl.NoEffect("ALTER INDEX", None if if_exists else name)
+
+
+def _read_create(reader: UtilityReader, *, unique: bool) -> ddl.CreateIndex:
     concurrently = reader.accept("concurrently")
     if_not_exists = read_if_not_exists(reader)
     name = "" if reader.next_is("on") and not if_not_exists else reader.name("an index name")
@@ -42,7 +83,7 @@ def read_create_index(reader: UtilityReader) -> CreateIndex:
     index = IndexDef(name, table, columns, unique, condition, include, nulls_equal, method, tuple(options.items()))
     if method == "btree":
         index = replace(index.as_btree(), options=index.options)
-    return CreateIndex(index, if_not_exists, concurrently, only=only)
+    return ddl.CreateIndex(index, if_not_exists, concurrently, only=only)
 
 
 def read_index_column(reader: UtilityReader, table: str, before: tuple[IndexColumn, ...] = ()) -> IndexColumn:

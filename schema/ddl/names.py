@@ -1,7 +1,7 @@
 """Parses the names, column lists and short clauses that many statements share."""
 
 from collections.abc import Callable
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.tokens import TokenKind
@@ -9,6 +9,9 @@ from exdbsql.schema.syntax.reader import NUMBER
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 T = TypeVar("T")
+
+TEMPORARY: Final = tuple(f"{scope} {word}" for scope in ("", "local", "global") for word in ("temp", "temporary"))
+"""LOCAL and GLOBAL mean nothing before them, as in PostgreSQL."""
 
 
 def read_relation_name(reader: UtilityReader) -> str:

@@ -47,9 +47,7 @@ _OTHER_LANGUAGES: Final = ("c", "internal", "plperl", "plpython", "pltcl", "plv8
 
 def read_routine_statement(reader: UtilityReader) -> DdlStatement | None:
     """The next statement if it is one of this module's. Otherwise nothing is consumed."""
-    if any(
-        reader.next_is(verb, "operator", word) for verb in ("create", "alter", "drop") for word in ("class", "family")
-    ):
+    if reader.peek() == "operator" and reader.peek(2) in ("class", "family"):
         return None
     if reader.accept("create", "operator"):
         return CreateRoutine(read_create_operator(reader))

@@ -2,6 +2,8 @@
 
 from typing import Any, Final
 
+from exdbsql.schema.ddl.names import TEMPORARY, read_dropped, read_if_exists, read_if_not_exists, read_relation_name
+from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import Identity
 from exdbsql.schema.types.type_names import read_type
@@ -14,6 +16,23 @@ _NUMBER_OPTIONS: Final = {
     "maxvalue": "maximum",
     "cache": "cache",
 }
+
+
+def read_sequence_statement(reader: UtilityReader) -> ddl.DdlStatement | None:
+    """The next statement if it is one of this module's. Otherwise nothing is consumed."""
+    if phrase := reader.accept_phrase(f"create {kind} sequence" for kind in ("", "unlogged", *TEMPORARY)):
+        if_not_exists, name = read_if_not_exists(reader), read_relation_name(reader)
+        return ddl.CreateSequence(name, read_sequence_options(reader), if_not_exists, is_temporary="temp" in phrase)
+    if reader.accept("drop", "sequence"):
+        return ddl.DropSequence(*read_dropped(reader, read_relation_name))
+    if not reader.accept("alter", "sequence"):
+        return None
+    if_exists, name = read_if_exists(reader), read_relation_name(reader)
+    if reader.accept("rename", "to"):
+        return ddl.AlterSequence(name, SequenceOptions(), if_exists, reader.name("a sequence name"))
+    if reader.accept("set", "logged") or reader.accept("set", "unlogged"):
+        return ddl.AlterSequence(name, SequenceOptions(), if_exists)
+    return ddl.AlterSequence(name, read_sequence_options(reader, altering=True), if_exists)
 
 
 def read_sequence_options(

@@ -148,21 +148,16 @@ def read_qualified_name(reader: UtilityReader, what: str) -> str:
     return reader.name(what) if reader.accept(".") else name
 
 
-def accept_parameter_change(reader: UtilityReader) -> bool:
-    """Consume an optional ``SET (...)`` or ``RESET (...)``."""
-    if reader.peek() != "(" or not reader.accept_one_of("set", "reset"):
-        return False
-    read_parameters(reader)
-    return True
-
-
 def accept_column_setting(reader: UtilityReader) -> bool:
     """Consume an optional storage action of ALTER COLUMN."""
     if reader.accept("set", "statistics"):
         if not reader.accept("default"):
             reader.integer("a statistics target")
         return True
-    return accept_column_storage(reader, "set") or accept_parameter_change(reader)
+    if reader.peek() == "(" and reader.accept_one_of("set", "reset"):
+        read_parameters(reader)
+        return True
+    return accept_column_storage(reader, "set")
 
 
 def read_table_setting(reader: UtilityReader) -> StorageSetting | None:

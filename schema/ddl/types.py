@@ -1,20 +1,13 @@
-"""Parses CREATE TYPE and ALTER TYPE. Base types are not supported."""
+"""Parses the statements on types. Base types are not supported."""
 
 from typing import Final
 
 from exdbsql.schema.changes.type_rules import require_new_type
-from exdbsql.schema.ddl.names import read_cascade, read_if_exists, read_if_not_exists, read_relation_name
+from exdbsql.schema.ddl.domains import read_alter_domain, read_create_domain
+from exdbsql.schema.ddl.names import read_cascade, read_dropped, read_if_exists, read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.ranges import read_range
 from exdbsql.schema.ddl.storage import read_collation
-from exdbsql.schema.model.ddl_statements import (
-    AddLabel,
-    AlterType,
-    AttributeChange,
-    ChangeAttributes,
-    CreateType,
-    RenameLabel,
-    RenameType,
-)
+from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.sqlstate import DUPLICATE_COLUMN, INVALID_TABLE_DEFINITION
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.composite_types import Attribute, composite_type
@@ -27,16 +20,29 @@ from exdbsql.schema.types.utility_reader import UtilityReader
 _VERBS: Final = ("add", "drop", "alter")
 
 
-def read_create_type(reader: UtilityReader) -> CreateType:
+def read_type_statement(reader: UtilityReader) -> ddl.DdlStatement | None:
+    """The next statement if it is one of this module's. Otherwise nothing is consumed."""
+    is_domain = reader.peek() == "domain"
+    kind = "domain" if is_domain else "type"
+    if reader.accept("create", kind):
+        return read_create_domain(reader) if is_domain else _read_create(reader)
+    if reader.accept("alter", kind):
+        return read_alter_domain(reader) if is_domain else _read_alter(reader)
+    if reader.accept("drop", kind):
+        return (ddl.DropDomain if is_domain else ddl.DropType)(*read_dropped(reader, read_relation_name))
+    return None
+
+
+def _read_create(reader: UtilityReader) -> ddl.CreateType:
     """What follows CREATE TYPE. Raises ProgrammingError 42710, 42602, 23505 with the place of a wrong name or label."""
     token = reader.token()
     name = read_relation_name(reader)
     with reader.locating(token):
         require_new_type(name)
     if reader.peek() == "(" and reader.accept("as"):
-        return CreateType(composite_type(name, _read_attributes(reader)))
+        return ddl.CreateType(composite_type(name, _read_attributes(reader)))
     if reader.accept("as", "range"):
-        return CreateType(read_range(reader, name))
+        return ddl.CreateType(read_range(reader, name))
     if not reader.accept("as", "enum"):
         raise reader.unsupported("a type other than an enum, a range or a composite type")
     labels: list[str] = []
@@ -44,10 +50,10 @@ def read_create_type(reader: UtilityReader) -> CreateType:
         with reader.locating(token):
             labels.append(_read_label(reader))
             check_labels(labels)
-    return CreateType(enum_type(name, labels))
+    return ddl.CreateType(enum_type(name, labels))
 
 
-def read_alter_type(reader: UtilityReader) -> AlterType:
+def _read_alter(reader: UtilityReader) -> ddl.AlterType:
     """What follows ALTER TYPE."""
     name = read_relation_name(reader)
     if reader.accept("add", "value"):
@@ -55,22 +61,22 @@ def read_alter_type(reader: UtilityReader) -> AlterType:
         label = _read_label(reader)
         side = reader.accept_one_of("before", "after")
         neighbour = None if side is None else _read_label(reader)
-        return AlterType(name, AddLabel(label, if_not_exists, neighbour, side == "before"))
+        return ddl.AlterType(name, ddl.AddLabel(label, if_not_exists, neighbour, side == "before"))
     if reader.accept("rename", "value"):
         label = _read_label(reader)
         reader.expect("to")
-        return AlterType(name, RenameLabel(label, _read_label(reader)))
+        return ddl.AlterType(name, ddl.RenameLabel(label, _read_label(reader)))
     if reader.accept("rename", "to"):
-        return AlterType(name, RenameType(reader.name("a type name")))
+        return ddl.AlterType(name, ddl.RenameType(reader.name("a type name")))
     if reader.accept("rename", "attribute"):
         old = reader.name("an attribute name")
         reader.expect("to")
-        change = AttributeChange("rename", old, Attribute(reader.name("a new name"), TEXT))
+        change = ddl.AttributeChange("rename", old, Attribute(reader.name("a new name"), TEXT))
         reader.accept_one_of("cascade", "restrict")
-        return AlterType(name, ChangeAttributes((change,)))
+        return ddl.AlterType(name, ddl.ChangeAttributes((change,)))
     if any(reader.next_is(verb, "attribute") for verb in _VERBS):
         changes = reader.list_of(_read_change)
-        return AlterType(name, ChangeAttributes(tuple(changes)))
+        return ddl.AlterType(name, ddl.ChangeAttributes(tuple(changes)))
     token = reader.token()
     if token is None:
         raise reader.error(expected="ADD, DROP, ALTER or RENAME")
@@ -101,7 +107,7 @@ def _read_attribute(reader: UtilityReader, name: str) -> Attribute:
     return made._replace(collation=collation)
 
 
-def _read_change(reader: UtilityReader) -> AttributeChange:
+def _read_change(reader: UtilityReader) -> ddl.AttributeChange:
     verb = reader.expect_one_of(*_VERBS, expected="ADD, DROP or ALTER")
     reader.expect("attribute")
     if_exists = verb == "drop" and read_if_exists(reader)
@@ -110,7 +116,7 @@ def _read_change(reader: UtilityReader) -> AttributeChange:
         reader.accept("set", "data")
         reader.expect("type")
     new = None if verb == "drop" else _read_attribute(reader, name)
-    return AttributeChange(verb, name, new, if_exists, read_cascade(reader))
+    return ddl.AttributeChange(verb, name, new, if_exists, read_cascade(reader))
 
 
 def _read_label(reader: UtilityReader) -> str:

@@ -29,3 +29,9 @@ def unsupported_object(reader: UtilityReader, command: str, at: Token | None) ->
         kind = token.value.lower()
         hint = None if kind in _SUPPORTED else did_you_mean(kind, _SUPPORTED)
     return reader.unsupported(f"{command} {kind}".strip().upper(), at=at, hint=hint)
+
+
+def unsupported_action(reader: UtilityReader, command: str) -> NotSupportedError:
+    """The error for `command`, such as ALTER VIEW, followed by the action that comes next."""
+    token = reader.token()
+    return reader.unsupported(command if token is None else f"{command} ... {token.value.upper()}")

@@ -1,4 +1,4 @@
-"""Parses CREATE [OR REPLACE] VIEW, and the options and defaults in ALTER VIEW.
+"""Parses CREATE, ALTER and DROP VIEW.
 
 The query is stored as canonical text. :mod:`exdbsql.schema.changes.dependents` keeps its meaning when the
 relations under it change.
@@ -8,13 +8,14 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.alter import skip_to_next_action
-from exdbsql.schema.ddl.names import read_located_columns, read_relation_name
+from exdbsql.schema.ddl.names import TEMPORARY, read_dropped, read_if_exists, read_located_columns, read_relation_name
 from exdbsql.schema.ddl.storage import read_parameters
+from exdbsql.schema.ddl.unsupported import unsupported_action
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import VIEW_OPTIONS
-from exdbsql.schema.model.ddl_statements import CreateView, SetViewOptions
 from exdbsql.schema.model.expressions import default_expression
 from exdbsql.schema.model.queries import canonical_query
 from exdbsql.schema.model.table import View
@@ -30,7 +31,22 @@ _CHECK_OPTIONS: Final = {
 }
 
 
-def read_create_view(reader: UtilityReader, *, or_replace: bool, is_temporary: bool, is_recursive: bool) -> CreateView:
+def read_view_statement(reader: UtilityReader) -> ddl.DdlStatement | None:
+    """The next statement if it is one of this module's. Otherwise nothing is consumed."""
+    if reader.accept("alter", "view"):
+        return _read_alter(reader)
+    if reader.accept("drop", "view"):
+        return ddl.DropView(*read_dropped(reader, read_relation_name))
+    start = reader.at
+    if reader.accept("create"):
+        or_replace, is_temporary = reader.accept("or", "replace"), bool(reader.accept_phrase(TEMPORARY))
+        if (is_recursive := reader.accept("recursive", "view")) or reader.accept("view"):
+            return _read_create(reader, or_replace=or_replace, is_temporary=is_temporary, is_recursive=is_recursive)
+    reader.move_to(start)
+    return None
+
+
+def _read_create(reader: UtilityReader, *, or_replace: bool, is_temporary: bool, is_recursive: bool) -> ddl.CreateView:
     """What follows CREATE [OR REPLACE] [TEMPORARY] [RECURSIVE] VIEW."""
     name = read_relation_name(reader)
     columns: list[str] = []
@@ -57,31 +73,38 @@ def read_create_view(reader: UtilityReader, *, or_replace: bool, is_temporary: b
         reader.recursive_name = bare_name(name)
         own, listed = quote_name(bare_name(name)), ", ".join(map(quote_name, columns))
         query = canonical_query(f"WITH RECURSIVE {own} ({listed}) AS ({query}) SELECT {listed} FROM {own}")
-    return CreateView(
+    return ddl.CreateView(
         View(name, query, tuple(columns), is_temporary, check_option or ""),
         or_replace,
         frozenset(filter(options.get, options)),
     )
 
 
-def read_option_change(reader: UtilityReader, name: str, if_exists: bool, *, resets: bool) -> SetViewOptions:
-    """What follows ALTER VIEW name SET or RESET."""
-    options, check_option = _read_options(reader, resets=resets)
-    return SetViewOptions(name, options, if_exists, check_option=check_option)
+def _read_alter(reader: UtilityReader) -> ddl.DdlStatement:
+    if_exists, name = read_if_exists(reader), read_relation_name(reader)
+    if reader.peek() == "(" and (verb := reader.accept_one_of("set", "reset")):
+        options, check_option = _read_options(reader, resets=verb == "reset")
+        return ddl.SetViewOptions(name, options, if_exists, check_option=check_option)
+    if reader.next_is("alter"):
+        return ddl.SetViewOptions(name, {}, if_exists, defaults=tuple(reader.list_of(_read_default_change)))
+    if reader.accept("rename", "to"):
+        return ddl.AlterView(name, reader.name(), if_exists)
+    if not reader.accept("rename"):
+        raise unsupported_action(reader, "ALTER VIEW")
+    reader.accept("column")
+    column = reader.name("a column name")
+    reader.expect("to")
+    return ddl.AlterView(name, name, if_exists, (column, reader.name("a new name")))
 
 
-def read_default_changes(reader: UtilityReader, name: str, if_exists: bool) -> SetViewOptions:
-    """The list of ALTER COLUMN actions after ALTER VIEW name."""
-    defaults: list[tuple[str, str | None]] = []
-    while not defaults or reader.accept(","):
-        reader.expect("alter")
-        reader.accept("column")
-        column, text = reader.name("a column name"), None
-        if not reader.accept("drop", "default"):
-            reader.expect("set", "default")
-            text = reader.parsed(skip_to_next_action(reader), default_expression, None)
-        defaults.append((column, text))
-    return SetViewOptions(name, {}, if_exists, defaults=tuple(defaults))
+def _read_default_change(reader: UtilityReader) -> tuple[str, str | None]:
+    reader.expect("alter")
+    reader.accept("column")
+    column = reader.name("a column name")
+    if reader.accept("drop", "default"):
+        return column, None
+    reader.expect("set", "default")
+    return column, reader.parsed(skip_to_next_action(reader), default_expression, None)
 
 
 def _read_options(reader: UtilityReader, *, resets: bool = False) -> tuple[dict[str, bool], str | None]:
