@@ -1,35 +1,23 @@
 """A whole dictionary as data for the codec, in snapshots, backups and answers to clients."""
 
+from collections.abc import Mapping
 from typing import Any
 
 from exdbsql.schema.errors import ProgrammingError, ProtocolError
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA
 from exdbsql.schema.model.access import INITIAL_ACCESS, access_from_wire, access_to_wire
 from exdbsql.schema.model.dictionary import CODE_PARTS, Dictionary
-from exdbsql.schema.model.entry_wire import part_from_wire, part_to_wire
-from exdbsql.schema.model.extensions import Extension
+from exdbsql.schema.model.entry_wire import part_from_wire, part_to_wire, value_from_wire, value_to_wire
 from exdbsql.schema.model.layouts import NO_LAYOUTS, layouts_from_wire, layouts_to_wire
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.parts import Entry
-from exdbsql.schema.model.routine_wire import definitions_to_wire, routines_from_wire, triggers_from_wire
 from exdbsql.schema.model.table import (
     CommentKey,
 )
-from exdbsql.schema.model.wire import (
-    index_from_wire,
-    index_to_wire,
-    sequence_from_wire,
-    sequence_to_wire,
-    table_from_wire,
-    table_to_wire,
-    type_from_wire,
-    type_to_wire,
-    view_from_wire,
-    view_to_wire,
-)
 from exdbsql.schema.structures.copies import replace
-from exdbsql.schema.structures.persistent_map import PersistentMap
+from exdbsql.schema.structures.persistent_map import EMPTY_MAP, PersistentMap
+from exdbsql.schema.types.sql_types import SqlType
 
 
 def dictionary_to_wire(dictionary: Dictionary) -> dict[str, Any]:
@@ -58,20 +46,17 @@ def visible_parts_to_wire(dictionary: Dictionary) -> dict[str, Any]:
     unenforced = {
         name: replace(t, enforces_references=True) for name, t in dictionary.tables.items() if not t.enforces_references
     }
-    tables = dictionary.tables.updated(unenforced)
+    named = {part: getattr(dictionary, part) for part in ("types", "tables", "indexes", "sequences", "views")}
+    named["tables"] = dictionary.tables.updated(unenforced)
     return {
         **({"unenforced": sorted(unenforced)} if unenforced else {}),
-        **{part: [definitions_to_wire(group) for _, group in groups] for part, groups in code.items() if groups},
+        **{part: [value_to_wire(part, group) for _, group in groups] for part, groups in code.items() if groups},
         **({"extensions": extensions} if extensions else {}),
         **{part: part_to_wire(part, entries) for part in OPTIONAL_PARTS if (entries := getattr(dictionary, part))},
         **({"schemas": sorted(dictionary.schemas)} if dictionary.schemas != {PUBLIC_SCHEMA} else {}),
         "version": dictionary.version,
         "next_table_id": dictionary.next_table_id,
-        "types": [type_to_wire(made) for _, made in sorted(dictionary.types.items())],
-        "tables": [table_to_wire(table) for _, table in sorted(tables.items())],
-        "indexes": [index_to_wire(index) for _, index in sorted(dictionary.indexes.items())],
-        "sequences": [sequence_to_wire(made) for _, made in sorted(dictionary.sequences.items())],
-        "views": [view_to_wire(view) for _, view in sorted(dictionary.views.items())],
+        **{part: [value_to_wire(part, one) for _, one in sorted(entries.items())] for part, entries in named.items()},
         "comments": sorted([key.kind, key.name, key.part, text] for key, text in dictionary.comments.items()),
     }
 
@@ -81,30 +66,27 @@ def dictionary_from_wire(new: type[Dictionary], packed: Any) -> Dictionary:
     try:
         packed = packed.get("extended", packed)
         packed = {**packed, **packed.get("newer", {}), **packed.get("newest", {})}
-        types = {one.name: one for one in map(type_from_wire, packed.get("declared_types", packed["types"]))}
-        tables = [table_from_wire(table, types) for table in packed.get("declared_tables", packed["tables"])]
-        unenforced = set(packed.get("unenforced", ()))
-        tables = [replace(one, enforces_references=False) if one.name in unenforced else one for one in tables]
-        indexes = [index_from_wire(index) for index in packed.get("declared_indexes", packed["indexes"])]
-        sequences = [sequence_from_wire(one) for one in packed["sequences"]]
-        views = [view_from_wire(view) for view in packed["views"]]
-        routines = map(routines_from_wire, packed.get("routines", ()))
-        triggers = map(triggers_from_wire, packed.get("triggers", ()))
+        types = _by_name("types", packed.get("declared_types", packed["types"]))
+        tables = _by_name("tables", packed.get("declared_tables", packed["tables"]), types)
+        unenforced = tables.keys() & set(packed.get("unenforced", ()))
+        routines, triggers = (
+            [value_from_wire(part, one, types) for one in packed.get(part, ())] for part in CODE_PARTS
+        )
         optional: dict[str, Any] = {part: part_from_wire(part, packed.get(part, ())) for part in OPTIONAL_PARTS}
         made = new(
             **optional,
-            extensions=PersistentMap({one.name: one for one in map(Extension._make, packed.get("extensions", ()))}),
+            extensions=_by_name("extensions", packed.get("extensions", ())),
             routines=PersistentMap({group[0].name: group for group in routines}),
             triggers=PersistentMap({group[0].relation: group for group in triggers}),
-            tables=PersistentMap({table.name: table for table in tables}),
-            indexes=PersistentMap({index.name: index for index in indexes}),
+            tables=tables.updated({name: replace(tables[name], enforces_references=False) for name in unenforced}),
+            indexes=_by_name("indexes", packed.get("declared_indexes", packed["indexes"])),
             layouts=layouts_from_wire(packed["layouts"]) if "layouts" in packed else NO_LAYOUTS,
             shared_column_ids=PersistentMap({int(one): dict(ids) for one, ids in packed.get("column_ids", ())}),
             version=int(packed["version"]),
             next_table_id=int(packed["next_table_id"]),
-            types=PersistentMap(types),
-            sequences=PersistentMap({one.name: one for one in sequences}),
-            views=PersistentMap({view.name: view for view in views}),
+            types=types,
+            sequences=_by_name("sequences", packed["sequences"]),
+            views=_by_name("views", packed["views"]),
             comments=PersistentMap({CommentKey(*map(str, key)): str(text) for *key, text in packed["comments"]}),
             access=access_from_wire(packed["access"]) if "access" in packed else INITIAL_ACCESS,
             schemas=frozenset(map(str, packed.get("schemas", (PUBLIC_SCHEMA,)))),
@@ -113,6 +95,11 @@ def dictionary_from_wire(new: type[Dictionary], packed: Any) -> Dictionary:
         return _with_references(made, packed["references"]) if "references" in packed else made
     except (AttributeError, LookupError, TypeError, ValueError, ProgrammingError) as problem:
         raise ProtocolError(f"malformed dictionary data: {problem}") from problem
+
+
+def _by_name(part: str, packed: Any, types: Mapping[str, SqlType] = EMPTY_MAP) -> PersistentMap[str, Any]:
+    values = (value_from_wire(part, one, types) for one in packed)
+    return PersistentMap({one.name: one for one in values})
 
 
 def _with_references(dictionary: Dictionary, packed: Any) -> Dictionary:

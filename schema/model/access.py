@@ -20,7 +20,8 @@ from exdbsql.schema.lexer.stored_names import (
     split_name,
     stored_name,
 )
-from exdbsql.schema.model.admissions import Admission, admission_from_wire, admission_to_wire
+from exdbsql.schema.model.admissions import Admission
+from exdbsql.schema.model.plain_data import decoder, to_wire
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.structures.persistent_map import PersistentMap, persistent
@@ -379,7 +380,7 @@ def access_to_wire(access: Access) -> list[Any]:
     roles = [role_to_wire(role) for name, role in sorted(access.roles.items()) if role != PREDEFINED_ROLES.get(name)]
     objects = sorted([*key, acl.owner, grants_to_wire(acl.grants)] for key, acl in access.objects.items())
     defaults = sorted([*key, grants_to_wire(grants)] for key, grants in access.defaults.items())
-    admissions = map(admission_to_wire, sorted(access.admissions.values()))
+    admissions = map(to_wire, sorted(access.admissions.values()))
     return [roles, objects, defaults, access.next_role_id, _lists(access.view_options), *admissions]
 
 
@@ -396,7 +397,7 @@ def access_from_wire(packed: Any) -> Access:
         PersistentMap((DefaultsKey(*key), grants_from_wire(grants)) for *key, grants in defaults),
         int(next_role_id),
         frozenset(map(tuple, view_options)),
-        PersistentMap((one.node_id, one) for one in map(admission_from_wire, admissions)),
+        PersistentMap((one.node_id, one) for one in map(decoder(Admission), admissions)),
     )
 
 

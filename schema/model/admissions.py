@@ -1,6 +1,6 @@
 """The record that makes a node a confined site. It is replicated and stored with the roles."""
 
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 NO_CLUSTER: Final = -1
 """The cluster ID of an admission in a backup or a start-up schema."""
@@ -42,14 +42,3 @@ class Admission(NamedTuple):
     def is_active(self, cluster_id: int) -> bool:
         """Whether the site is neither removed nor suspended in this cluster."""
         return self.cluster_id == cluster_id and not self.removed
-
-
-def admission_to_wire(admission: Admission) -> list[Any]:
-    """Convert to plain lists."""
-    return [list(value) if isinstance(value, tuple) else value for value in admission]
-
-
-def admission_from_wire(packed: Any) -> Admission:
-    """The inverse of `admission_to_wire`. Malformed data raises TypeError or ValueError."""
-    node_id, key, role, logins, relays, cluster_id, removed_keys = packed
-    return Admission(int(node_id), key, role, tuple(logins), bool(relays), int(cluster_id), tuple(removed_keys))

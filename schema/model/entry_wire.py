@@ -4,6 +4,7 @@ Malformed data raises the errors of :mod:`exdbsql.schema.model.wire`.
 """
 
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any, Final
 
 from exdbsql.schema.model import wire
@@ -16,11 +17,13 @@ from exdbsql.schema.model.access import (
     role_from_wire,
     role_to_wire,
 )
-from exdbsql.schema.model.admissions import admission_from_wire, admission_to_wire
+from exdbsql.schema.model.admissions import Admission
 from exdbsql.schema.model.extensions import Extension
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
-from exdbsql.schema.model.routine_wire import definitions_to_wire, routines_from_wire, triggers_from_wire
-from exdbsql.schema.model.table import CommentKey
+from exdbsql.schema.model.plain_data import fields_to_wire, from_wire, to_wire
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.table import CommentKey, Sequence
+from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.types.sql_types import SqlType
 
 _KEYS: Final[dict[str, Callable[..., Any]]] = {
@@ -31,42 +34,39 @@ _KEYS: Final[dict[str, Callable[..., Any]]] = {
     "view_options": lambda view, option: (view, option),
     **{name: part.key for name, part in OPTIONAL_PARTS.items() if part.key is not str},
 }
+_PLAIN_KINDS: Final[dict[str, type]] = {
+    "schemas": bool,
+    "comments": str,
+    "routines": tuple[Routine, ...],
+    "triggers": tuple[Trigger, ...],
+    "extensions": Extension,
+    "admissions": Admission,
+    "view_options": bool,
+    **{name: part.kind for name, part in OPTIONAL_PARTS.items()},
+}
+"""The parts whose stored form follows from the type of their values."""
 _TO_WIRE: Final[dict[str, Callable[[Any], Any]]] = {
     "databases": lambda settings: sorted(map(list, settings.items())),
-    "schemas": bool,
     "types": wire.type_to_wire,
     "tables": wire.table_to_wire,
     "indexes": wire.index_to_wire,
-    "sequences": wire.sequence_to_wire,
+    "sequences": fields_to_wire,
     "views": wire.view_to_wire,
-    "comments": str,
-    "routines": definitions_to_wire,
-    "triggers": definitions_to_wire,
-    "extensions": list,
     "roles": role_to_wire,
-    "admissions": admission_to_wire,
     "objects": lambda acl: [acl.owner, grants_to_wire(acl.grants)],
     "defaults": grants_to_wire,
-    "view_options": bool,
-    **{name: part.to_wire for name, part in OPTIONAL_PARTS.items()},
+    **dict.fromkeys(_PLAIN_KINDS, to_wire),
 }
 _FROM_WIRE: Final[dict[str, Callable[[Any], Any]]] = {
     "databases": dict,
-    "schemas": bool,
     "types": wire.type_from_wire,
     "indexes": wire.index_from_wire,
-    "sequences": wire.sequence_from_wire,
+    "sequences": partial(from_wire, Sequence),
     "views": wire.view_from_wire,
-    "comments": str,
-    "routines": routines_from_wire,
-    "triggers": triggers_from_wire,
-    "extensions": Extension._make,
     "roles": role_from_wire,
-    "admissions": admission_from_wire,
     "objects": lambda packed: Acl(packed[0], grants_from_wire(packed[1])),
     "defaults": grants_from_wire,
-    "view_options": bool,
-    **{name: part.from_wire for name, part in OPTIONAL_PARTS.items()},
+    **{name: partial(from_wire, kind) for name, kind in _PLAIN_KINDS.items()},
 }
 
 

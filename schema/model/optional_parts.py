@@ -12,9 +12,8 @@ from typing import Any, Final, NamedTuple
 from exdbsql.schema.model import publications
 from exdbsql.schema.model.access import ObjectKey, database_key, schema_key
 from exdbsql.schema.model.oids import SeedKey, seed_term
-from exdbsql.schema.model.policies import row_security_from_wire, row_security_terms
-from exdbsql.schema.model.routine_wire import definitions_to_wire
-from exdbsql.schema.model.schema_objects import Collation, object_terms, statistics_from_wire
+from exdbsql.schema.model.policies import RowSecurity, row_security_terms
+from exdbsql.schema.model.schema_objects import Collation, ExtendedStatistics, object_terms
 
 NewName = Callable[[str, str], str]
 """Maps a stored name and its kind (relation, type, schema or database) to the name after a move."""
@@ -25,7 +24,7 @@ class OptionalPart(NamedTuple):
 
     Attributes:
         noun: what precedes the key in messages.
-        to_wire, from_wire: convert a value to and from data that JSON can hold.
+        kind: the type of a value, which gives its stored form (:mod:`exdbsql.schema.model.plain_data`).
         terms: what a key and its value depend on (:mod:`exdbsql.schema.model.dependencies`). The term ``("schema", n)``
             makes the entry a member of that schema. Others depend on the entry through the term ``(part, *key)``.
         key: makes a key from its strings. A key is a string or a tuple of strings.
@@ -36,8 +35,7 @@ class OptionalPart(NamedTuple):
     """
 
     noun: str
-    to_wire: Callable[[Any], Any]
-    from_wire: Callable[[Any], Any]
+    kind: type
     terms: Callable[[Any, Any], Iterable[tuple[Any, ...]]]
     key: Callable[..., Any] = str
     guards: Callable[[Any], Iterable[ObjectKey]] = lambda key: ()
@@ -51,57 +49,48 @@ def _table_guards(table: str) -> Iterable[ObjectKey]:
 
 
 OPTIONAL_PARTS: Final[dict[str, OptionalPart]] = {
-    "oids": OptionalPart(
-        "the OID of", str, str, lambda key, seed: [seed_term(key, seed)], SeedKey, is_definition=False
-    ),
+    "oids": OptionalPart("the OID of", str, lambda key, seed: [seed_term(key, seed)], SeedKey, is_definition=False),
     "collations": OptionalPart(
         "collation",
-        definitions_to_wire,
-        Collation._make,
+        Collation,
         object_terms,
         guards=lambda name: (schema_key(name), ObjectKey("collation", name)),
         is_borrowed=True,
     ),
     "statistics": OptionalPart(
         "statistics object",
-        definitions_to_wire,
-        statistics_from_wire,
+        ExtendedStatistics,
         object_terms,
         guards=lambda name: (schema_key(name), ObjectKey("statistics", name)),
         moved=lambda name, one, new_name: (name, one._replace(table=new_name(one.table, "relation"))),
     ),
     "policies": OptionalPart(
         "the row-level security of table",
-        definitions_to_wire,
-        row_security_from_wire,
+        RowSecurity,
         row_security_terms,
         guards=_table_guards,
     ),
     "publications": OptionalPart(
         "publication",
-        definitions_to_wire,
-        publications.publication_from_wire,
+        publications.Publication,
         publications.publication_terms,
         guards=lambda name: (database_key(name), ObjectKey("publication", name)),
     ),
     "published_tables": OptionalPart(
         "the publication of table",
-        definitions_to_wire,
-        publications.members_from_wire,
+        publications.Members,
         partial(publications.member_terms, "columns"),
         guards=_table_guards,
     ),
     "published_schemas": OptionalPart(
         "the publication of schema",
-        definitions_to_wire,
-        publications.members_from_wire,
+        publications.Members,
         partial(publications.member_terms, "schema"),
         moved=lambda old, group, to: (new := to(old, "schema"), tuple(one._replace(name=new) for one in group)),
     ),
     "replica_identities": OptionalPart(
         "the replica identity of table",
-        list,
-        publications.ReplicaIdentity._make,
+        publications.ReplicaIdentity,
         lambda table, one: [("columns", table), ("name", one.index_name or table)],
         guards=_table_guards,
     ),

@@ -1,4 +1,4 @@
-"""Definitions of partition keys and bounds, and their wire form.
+"""Definitions of partition keys and bounds.
 
 A value in a bound is the text output of its key part's type, in ISO style and UTC. In a parsed statement it is still the
 text of an expression.
@@ -6,7 +6,7 @@ text of an expression.
 
 from collections.abc import Callable
 from enum import IntEnum
-from typing import Any, Literal, NamedTuple
+from typing import Literal, NamedTuple
 
 Strategy = Literal["range", "list", "hash"]
 CopyKind = Literal["index", "foreign key"]
@@ -85,25 +85,3 @@ class PartitionOf(NamedTuple):
     parent: str
     bound: Bound
     copies: tuple[Copy, ...] = ()
-
-
-def partitioning_to_wire(value: Any) -> Any:
-    """A `PartitionKey`, a `PartitionOf` or any part of them as plain data."""
-    if isinstance(value, tuple):
-        return list(map(partitioning_to_wire, value))
-    return value.value if isinstance(value, Unbounded) else value
-
-
-def partition_key_from_wire(packed: Any) -> PartitionKey | None:
-    """The inverse of `partitioning_to_wire` for a key or None."""
-    return None if packed is None else PartitionKey(packed[0], tuple(map(KeyPart._make, packed[1])))
-
-
-def partition_of_from_wire(packed: Any) -> PartitionOf | None:
-    """The inverse of `partitioning_to_wire` for a `PartitionOf` or None."""
-    if packed is None:
-        return None
-    parent, (kind, values, *ends, modulus, remainder), copies = packed
-    lower, upper = (tuple(one if isinstance(one, str) else Unbounded(one) for one in end) for end in ends)
-    bound = Bound(kind, tuple(values), lower, upper, int(modulus), int(remainder))
-    return PartitionOf(str(parent), bound, tuple(map(Copy._make, copies)))

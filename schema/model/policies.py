@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from enum import Enum
-from typing import Any, Final, Literal, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.access import PUBLIC, SUPERUSER
@@ -63,12 +63,6 @@ class PolicyClauses(NamedTuple):
 def policy_query(table: str, expression: str) -> str:
     """A query in which the names of a policy's expression have their meaning. It ends with that expression."""
     return f"SELECT 1 FROM {quote_name(table)} WHERE {expression}"
-
-
-def row_security_from_wire(packed: Any) -> RowSecurity:
-    """The inverse of `definitions_to_wire`."""
-    listed = ({**one, "roles": tuple(one.get("roles", (PUBLIC,)))} for one in packed.get("policies", ()))
-    return RowSecurity(**{**packed, "policies": tuple(Policy(**one) for one in listed)})
 
 
 def row_security_terms(table: str, security: RowSecurity) -> Iterator[tuple[str, str]]:

@@ -4,7 +4,7 @@ The members of publications are stored by table and by schema, so that DDL on on
 """
 
 from collections.abc import Iterator
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from exdbsql.schema.lexer.stored_names import schema_of, split_name, stored_name
 
@@ -59,16 +59,6 @@ Members = tuple[PublicationMember, ...]
 def publication_name(database: str, name: str) -> str:
     """The stored name of a publication. In pg_catalog, it is renamed and dropped only with its database."""
     return stored_name(database, "pg_catalog", name)
-
-
-def publication_from_wire(packed: Any) -> Publication:
-    """The publication whose fields are in a list."""
-    return Publication(packed[0], tuple(packed[1]), *packed[2:])
-
-
-def members_from_wire(packed: Any) -> Members:
-    """The members whose fields are in lists."""
-    return tuple(PublicationMember(of, name, tuple(columns), where) for of, name, columns, where in packed)
 
 
 def publication_terms(name: str, _: Publication) -> list[tuple[str, str]]:

@@ -1,7 +1,7 @@
 """Collations and statistics objects: members of a schema that have only a definition, an owner and a comment."""
 
 from collections.abc import Iterator
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.lexer.stored_names import schema_of
@@ -53,12 +53,6 @@ class ExtendedStatistics(NamedTuple):
 
 
 SchemaObject: TypeAlias = Collation | ExtendedStatistics
-
-
-def statistics_from_wire(packed: Any) -> ExtendedStatistics:
-    """The object whose fields are in a list."""
-    name, table, keys, kinds, target, comment = packed
-    return ExtendedStatistics(name, table, tuple(keys), tuple(kinds), target, comment)
 
 
 def object_terms(name: str, value: SchemaObject) -> Iterator[tuple[str, str]]:

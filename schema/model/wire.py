@@ -9,23 +9,25 @@ from functools import lru_cache
 from typing import Any
 
 from exdbsql.schema.model.conflict_policy import NO_POLICY, parse_policy
-from exdbsql.schema.model.partitions import partition_key_from_wire, partition_of_from_wire, partitioning_to_wire
+from exdbsql.schema.model.partitions import (
+    PartitionKey,
+    PartitionOf,
+)
+from exdbsql.schema.model.plain_data import decoder, fields_to_wire, from_wire, require_text, to_wire
 from exdbsql.schema.model.table import (
     PADDING_RULE,
     Check,
     Column,
-    Exclusion,
     ForeignKey,
     Identity,
     IndexColumn,
     IndexDef,
-    ReferentialAction,
-    Sequence,
     Table,
     TableKind,
     UniqueKey,
     View,
 )
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
 from exdbsql.schema.types.nested_types import (
     PADDED,
@@ -52,15 +54,15 @@ def table_to_wire(table: Table) -> list[Any]:
         table.name,
         table.kind.value,
         [column_to_wire(column) for column in table.columns],
-        _key_to_wire(table.primary_key) if table.primary_key else None,
-        [_key_to_wire(key) for key in table.uniques],
-        [[check.name, check.expression, *_validity(check)] for check in table.checks],
-        [_foreign_key_to_wire(key) for key in table.foreign_keys],
+        fields_to_wire(table.primary_key) if table.primary_key else None,
+        [fields_to_wire(key) for key in table.uniques],
+        [_constraint_to_wire(check) for check in table.checks],
+        [_constraint_to_wire(key) for key in table.foreign_keys],
         *(() if table.query is None and is_plain else (table.query, table.is_populated)),
         *(() if is_plain else (table.enforces_references,)),
         *((table.storage,) if table.has_parameters or is_long else ()),
         *([None] * is_long if table.on_conflict == NO_POLICY else (str(table.on_conflict),)),
-        *(partitioning_to_wire((table.partition_key, table.partition_of)) if is_long else ()),
+        *(to_wire((table.partition_key, table.partition_of)) if is_long else ()),
         *((table.strict_conflicts, *rules) if table.strict_conflicts or rules else ()),
     ]
 
@@ -91,12 +93,16 @@ def type_from_wire(packed: Any) -> SqlType:
         return structure_from_wire(packed[0])
     if len(packed) > 2:
         name, base, not_null, default, listed = packed
-        checks = tuple(DomainCheck(_text(called), _text(text), bool(is_valid)) for called, text, is_valid in listed)
+        checks = from_wire(tuple[DomainCheck, ...], listed)
         return Domain(
-            _text(name), base=parse_type(_text(base)), not_null=bool(not_null), default=_or_none(default), checks=checks
+            require_text(name),
+            base=parse_type(require_text(base)),
+            not_null=bool(not_null),
+            default=_or_none(default),
+            checks=checks,
         )
     name, labels = packed
-    return enum_type(_text(name), map(_text, labels))
+    return enum_type(require_text(name), map(require_text, labels))
 
 
 def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
@@ -105,23 +111,23 @@ def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
     query, is_populated, *options = materialized or (None, True)
     return Table(
         id=int(table_id),
-        name=_text(name),
+        name=require_text(name),
         kind=TableKind(kind),
         columns=tuple(_column_from_wire(column, types) for column in columns),
-        primary_key=None if primary_key is None else _key_from_wire(primary_key),
-        uniques=tuple(_key_from_wire(key) for key in uniques),
-        checks=tuple(Check(_text(called), _text(text), all(validity)) for called, text, *validity in checks),
-        foreign_keys=tuple(map(_foreign_key_from_wire, foreign_keys)),
+        primary_key=None if primary_key is None else from_wire(UniqueKey, primary_key),
+        uniques=tuple(from_wire(UniqueKey, key) for key in uniques),
+        checks=_constraints_from_wire(Check, checks),
+        foreign_keys=_constraints_from_wire(ForeignKey, foreign_keys),
         query=_or_none(query),
         is_populated=bool(is_populated),
         enforces_references=all(options[:1]),
         storage=options[1] if options[1:] else "auto",
-        on_conflict=parse_policy(_text(options[2])) if any(options[2:3]) else NO_POLICY,
-        partition_key=partition_key_from_wire(options[3]) if options[3:] else None,
-        partition_of=partition_of_from_wire(options[4]) if options[3:] else None,
+        on_conflict=parse_policy(require_text(options[2])) if any(options[2:3]) else NO_POLICY,
+        partition_key=decoder(PartitionKey | None)(options[3]) if options[3:] else None,
+        partition_of=decoder(PartitionOf | None)(options[4]) if options[3:] else None,
         strict_conflicts=any(options[5:6]),
         on_error=options[6] if options[6:] else "abort",
-        counters=tuple(map(_text, options[7:])),
+        counters=tuple(map(require_text, options[7:])),
     )
 
 
@@ -144,7 +150,7 @@ def index_to_wire(index: IndexDef) -> list[Any]:
     if index.method != "btree" or index.options or index.exclusion:
         rest += [index.method, list(map(list, index.options))]
     if one := index.exclusion:
-        rest += [list(one.operators), one.deferrable, one.initially_deferred]
+        rest += fields_to_wire(one)
     return [index.name, index.table, columns, index.unique, index.where, *rest]
 
 
@@ -156,61 +162,18 @@ def index_from_wire(packed: Any) -> IndexDef:
     """The index that `index_to_wire` gave."""
     name, table, columns, unique, where, include, nulls_equal, *rest = packed
     method, options, *exclusion = rest or ("btree", ())
-    parts = tuple(map(_index_column_from_wire, columns))
-    included, given = tuple(map(_text, include)), tuple((_text(key), _text(value)) for key, value in options)
-    return IndexDef(
-        _text(name),
-        _text(table),
-        parts,
-        bool(unique),
-        _or_none(where),
-        included,
-        bool(nulls_equal),
-        _text(method),
-        given,
-        Exclusion(tuple(map(_text, exclusion[0])), *map(bool, exclusion[1:3])) if exclusion else None,
+    index = from_wire(
+        IndexDef, [name, table, (), unique, where, include, nulls_equal, method, options, exclusion or None]
     )
+    return replace(index, columns=tuple(map(_index_column_from_wire, columns)))
 
 
 def _index_column_from_wire(packed: Any) -> IndexColumn:
     column, descending, text, swapped, *rest = packed
     collation = rest.pop() if rest and isinstance(rest[-1], dict) else {}
-    classes = (_text(one) for one in rest if one is not True)
-    operator_class, class_sql = next(classes, None), next(classes, "")
-    return IndexColumn(
-        _text(column),
-        bool(descending),
-        _or_none(text),
-        bool(swapped),
-        operator_class,
-        class_sql,
-        True in rest,
-        **collation,
-    )
-
-
-def sequence_to_wire(made: Sequence) -> list[Any]:
-    """id, name, type, start, increment, minimum, maximum, cache, cycle, owner or None."""
-    owner = None if made.owned_by is None else list(made.owned_by)
-    numbers = [made.start, made.increment, made.minimum, made.maximum, made.cache]
-    return [made.id, made.name, str(made.type), *numbers, made.cycle, owner]
-
-
-def sequence_from_wire(packed: Any) -> Sequence:
-    """The sequence that `sequence_to_wire` gave."""
-    sequence_id, name, type_text, start, increment, minimum, maximum, cache, cycle, owner = packed
-    return Sequence(
-        id=int(sequence_id),
-        name=_text(name),
-        type=parse_type(_text(type_text)),
-        start=int(start),
-        increment=int(increment),
-        minimum=int(minimum),
-        maximum=int(maximum),
-        cache=int(cache),
-        cycle=bool(cycle),
-        owned_by=None if owner is None else (_text(owner[0]), _text(owner[1])),
-    )
+    classes = dict(zip(("operator_class", "class_sql"), (one for one in rest if one is not True), strict=False))
+    part = {"name": column, "descending": descending, "expression": text, "nulls_swapped": swapped}
+    return from_wire(IndexColumn, {**part, **classes, **collation, "ignores_padding": True in rest})
 
 
 def view_to_wire(view: View) -> list[Any]:
@@ -222,58 +185,17 @@ def view_to_wire(view: View) -> list[Any]:
 def view_from_wire(packed: Any) -> View:
     """The view of name, query, names of columns."""
     name, query, columns, *options = packed
-    check_option, pairs = options or ("", ())
-    defaults = tuple((_text(column), _text(text)) for column, text in pairs)
-    return View(_text(name), _text(query), tuple(map(_text, columns)), False, _text(check_option), defaults)
+    return from_wire(View, [name, query, columns, False, *(options or ("", ()))])
 
 
-def _validity(constraint: Check | ForeignKey) -> list[bool]:
-    """An extra field for NOT VALID only, so that a valid constraint keeps its shorter form."""
-    return [] if constraint.is_valid else [False]
+def _constraint_to_wire(constraint: Check | ForeignKey) -> list[Any]:
+    """Only NOT VALID has the last field, so that a valid constraint keeps its shorter form."""
+    packed = fields_to_wire(constraint)
+    return packed[:-1] if constraint.is_valid else packed
 
 
-def _foreign_key_to_wire(key: ForeignKey) -> list[Any]:
-    return [
-        key.name,
-        list(key.columns),
-        key.parent,
-        list(key.parent_columns),
-        key.on_delete.value,
-        key.on_update.value,
-        list(key.on_delete_columns),
-        key.match_full,
-        key.deferrable,
-        key.initially_deferred,
-        *_validity(key),
-    ]
-
-
-def _foreign_key_from_wire(packed: Any) -> ForeignKey:
-    name, columns, parent, parent_columns, on_delete, on_update, set_columns, full, deferrable, deferred = packed[:10]
-    return ForeignKey(
-        name=_text(name),
-        columns=tuple(map(_text, columns)),
-        parent=_text(parent),
-        parent_columns=tuple(map(_text, parent_columns)),
-        on_delete=ReferentialAction(on_delete),
-        on_update=ReferentialAction(on_update),
-        on_delete_columns=tuple(map(_text, set_columns)),
-        match_full=bool(full),
-        deferrable=bool(deferrable),
-        initially_deferred=bool(deferred),
-        is_valid=all(packed[10:]),
-    )
-
-
-def _key_to_wire(key: UniqueKey) -> list[Any]:
-    flags = [key.deferrable, key.initially_deferred, key.nulls_not_distinct, key.is_primary]
-    return [key.name, list(key.columns), *flags]
-
-
-def _key_from_wire(packed: Any) -> UniqueKey:
-    name, columns, *flags = packed
-    deferrable, deferred, nulls_not_distinct, is_primary = map(bool, flags)
-    return UniqueKey(_text(name), tuple(map(_text, columns)), deferrable, deferred, nulls_not_distinct, is_primary)
+def _constraints_from_wire(kind: type[Check | ForeignKey], packed: Any) -> tuple[Any, ...]:
+    return tuple(from_wire(kind, one if len(one) == len(kind.__match_args__) else [*one, True]) for one in packed)
 
 
 def column_to_wire(column: Column) -> list[Any]:
@@ -296,29 +218,23 @@ def _column_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Column:
     else:
         base, domain = base_and_domain(structure_from_wire(type_text))
     return Column(
-        name=_text(name),
+        name=require_text(name),
         type=base,
         domain=domain,
-        collation=_text(collation[0]) if collation else None,
-        key_rule=_text(collation[1]) if collation[1:] else PADDING_RULE if keeps_padding else None,
+        collation=require_text(collation[0]) if collation else None,
+        key_rule=require_text(collation[1]) if collation[1:] else PADDING_RULE if keeps_padding else None,
         not_null=bool(not_null),
         default=_or_none(default),
         is_virtual=(is_virtual := isinstance(generated, list | tuple)),
-        generated=_text(*generated) if is_virtual else _or_none(generated),
+        generated=require_text(*generated) if is_virtual else _or_none(generated),
         identity=None if identity is None else Identity(identity),
     )
 
 
 @lru_cache(maxsize=256)
 def _built_in(text: str) -> SqlType:
-    return parse_declared_type(_text(text), {})
+    return parse_declared_type(require_text(text), {})
 
 
 def _or_none(value: Any) -> str | None:
-    return None if value is None else _text(value)
-
-
-def _text(value: Any) -> str:
-    if type(value) is not str:
-        raise TypeError(f"a name or an expression is {type(value).__name__}, not text")
-    return value
+    return None if value is None else require_text(value)
