@@ -5,7 +5,7 @@ Comments are removed and spacing is uniform. Keywords are in upper case, and oth
 case. A name keeps its quotes only if it needs them. Normalization is idempotent.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from exdbsql.schema.lexer.identifiers import RESERVED_WORDS, quote_name
@@ -49,23 +49,22 @@ _NAMES_OF_TYPES: Final = frozenset(
 )
 
 
-def canonical_tokens(text: str, own_name: str | None = None) -> list[Token]:
-    """The tokens of an expression or a query, operators in one piece, without the name of the own table before a column."""
-    tokens = list(_with_operators(text, list(_with_separators(text, tokenize(text)))))
-    if own_name is None:
-        return tokens
+def canonical_tokens(text: str) -> list[Token]:
+    """The tokens of an expression or a query, with each operator in one piece."""
+    return list(_with_operators(text, _with_separators(text, tokenize(text))))
+
+
+def _without_qualifier(tokens: list[Token], own_name: str) -> list[Token]:
+    """The tokens without the name of the own table before a column."""
     kept: list[Token] = []
-    skip = 0
-    for i, token in enumerate(tokens):
-        if skip:
-            skip -= 1
-            continue
-        following = tokens[i + 1] if i + 1 < len(tokens) else None
+    is_own = False
+    for token in tokens:
+        if is_own and token.is_symbol("."):
+            kept.pop()
+        else:
+            kept.append(token)
         is_name = token.kind in (TokenKind.WORD, TokenKind.QUOTED_NAME) and token.value == own_name
-        if is_name and following is not None and following.is_symbol(".") and not (kept and kept[-1].is_symbol(".")):
-            skip = 1
-            continue
-        kept.append(token)
+        is_own = is_name and not (len(kept) > 1 and kept[-2].is_symbol("."))
     return kept
 
 
@@ -78,14 +77,9 @@ def canonical_text(text: str, own_name: str | None = None) -> str:
 
     Raises ProgrammingError 42601 where a string, a quoted name or a comment has no end.
     """
-    tokens = canonical_tokens(text, own_name)
+    tokens = canonical_tokens(text)
     if own_name is not None:
-        tokens = _without_outer_parentheses(tokens)
-    return joined(text, tokens)
-
-
-def joined(text: str, tokens: Sequence[Token]) -> str:
-    """Tokens of `text` in the one spacing."""
+        tokens = _without_outer_parentheses(_without_qualifier(tokens, own_name))
     parts: list[str] = []
     for i in range(len(tokens)):
         if i and _needs_blank(tokens, i):
@@ -177,23 +171,16 @@ def _with_separators(text: str, tokens: Sequence[Token]) -> Iterator[Token]:
         yield token
 
 
-def _with_operators(text: str, tokens: Sequence[Token]) -> Iterator[Token]:
+def _with_operators(text: str, tokens: Iterable[Token]) -> Iterator[Token]:
     """The tokens, with operator characters that stand side by side made one operator, as PostgreSQL reads them."""
-    i = 0
-    while i < len(tokens):
-        run = i
-        while (
-            run < len(tokens)
-            and _is_operator_piece(tokens[run])
-            and (run == i or tokens[run - 1].end == tokens[run].start)
-        ):
-            run += 1
-        if run == i:
-            yield tokens[i]
-            i += 1
-            continue
-        yield from _operators(text, tokens[i].start, tokens[run - 1].end)
-        i = run
+    runs: list[Token] = []
+    for token in tokens:
+        if runs and runs[-1].end == token.start and _is_operator_piece(token) and _is_operator_piece(runs[-1]):
+            runs[-1] = runs[-1]._replace(end=token.end)
+        else:
+            runs.append(token)
+    for run in runs:
+        yield from _operators(text, run.start, run.end) if _is_operator_piece(run) else [run]
 
 
 def _is_operator_piece(token: Token) -> bool:

@@ -22,13 +22,6 @@ def collate_clauses(text: str) -> Iterator[tuple[tuple[str, ...], int, int]]:
                 yield node.parts, name[0].start, name[-1].end
 
 
-def with_clauses(text: str, spelled: Callable[[str], str]) -> str:
-    """A stored text in which `spelled` gives the SQL for each stored name of a collation."""
-    for parts, start, end in sorted(collate_clauses(text), key=lambda clause: -clause[1]):
-        text = text[:start] + spelled(parts[-1]) + text[end:]
-    return text
-
-
 def declared_collations(part: str, value: Any) -> list[str]:
     """The user-defined collations of the columns of a table or an index, or of a domain."""
     holders = value.columns if part in ("tables", "indexes") else [value] if isinstance(value, Domain) else []

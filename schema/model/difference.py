@@ -90,7 +90,7 @@ def _table_differences(what: str, mine: Table, theirs: Table, sides: Sides) -> l
         {column.name: column for column in theirs.columns},
         f"{what}: column {{}}",
         sides,
-        lambda where, a, b, sides: [_both(where, _describe(a), _describe(b), sides)],
+        _printed(_describe),
     )
     if not lines and mine.column_names != theirs.column_names:
         lines.append(f"{what}: the column order differs")
@@ -100,14 +100,7 @@ def _table_differences(what: str, mine: Table, theirs: Table, sides: Sides) -> l
         lines.append(f"{what}: the partitioning differs")
     if mine.primary_key != theirs.primary_key:
         lines.append(_both(what, f"primary key {_key(mine.primary_key)}", _key(theirs.primary_key), sides))
-    lines += _compare(
-        _constraints(mine),
-        _constraints(theirs),
-        f"{what}: constraint {{}}",
-        sides,
-        lambda where, a, b, sides: [_both(where, a, b, sides)],
-    )
-    return lines
+    return lines + _compare(_constraints(mine), _constraints(theirs), f"{what}: constraint {{}}", sides, _printed(str))
 
 
 def _constraints(table: Table) -> dict[str, str]:

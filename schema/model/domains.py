@@ -16,6 +16,7 @@ from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.syntax.tree import find_all
+from exdbsql.schema.types.collations import collate_sql
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.nested_types import has_field_domains
 from exdbsql.schema.types.type_names import stored_type_sql
@@ -80,9 +81,7 @@ def as_table(domain: Domain) -> Table:
 
 def create_domain_sql(domain: Domain) -> str:
     """The CREATE DOMAIN statement."""
-    parts = [f"CREATE DOMAIN {domain} AS {stored_type_sql(domain.declared_base)}"]
-    if domain.collation is not None:
-        parts.append(f"COLLATE {quote_name(domain.collation)}")
+    parts = [f"CREATE DOMAIN {domain} AS {stored_type_sql(domain.declared_base)}{collate_sql(domain.collation)}"]
     if domain.default is not None or (domain.parent and domain.parent.default):
         parts.append(f"DEFAULT {domain.default or 'NULL'}")
     if domain.not_null:

@@ -104,8 +104,7 @@ def trigger_condition(text: str) -> str:
 def policy_expression(text: str) -> str:
     """The canonical text of USING or WITH CHECK. It loses its outer parentheses, of which each dump adds a pair."""
     for parameter in find_all(_parse(text), nodes.Parameter):
-        message = "parameters are not allowed in policy expressions"
-        raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_PARAMETER, position=parameter.start, statement=text)
+        raise _wrong("parameters are not allowed in policy expressions", sqlstate.UNDEFINED_PARAMETER, parameter, text)
     text = canonical_text(text)
     while text.startswith("(") and not isinstance(_parse(text), nodes.Subquery):
         if (closing := closing_token(scan(text))) is None or closing.end < len(text):

@@ -2,7 +2,7 @@
 
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.partition_tree import copy_of, partitions_of
+from exdbsql.schema.model.partition_references import all_copies
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.triggers import Trigger
 
@@ -15,10 +15,7 @@ def key_columns(table: Table) -> list[str]:
 
 def index_subtree_of(dictionary: Dictionary, table: Table, name: str) -> list[tuple[Table, str]]:
     """An index or unique key and its copies at any depth, each after its table, level by level."""
-    found = [(table, name)]
-    for parent, original in found:
-        found += [(one, copy) for one in partitions_of(dictionary, parent) if (copy := copy_of(one, original))]
-    return found
+    return [(table, name), *all_copies(dictionary, table, name, "index")]
 
 
 def table_of_index(dictionary: Dictionary, name: str) -> Table | None:

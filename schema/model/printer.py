@@ -32,6 +32,7 @@ from exdbsql.schema.model.table import (
     View,
 )
 from exdbsql.schema.model.table_rules import default_check_name, has_unique_key
+from exdbsql.schema.types.collations import collate_sql
 from exdbsql.schema.types.composite_types import Composite, create_composite_sql
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.range_types import RangeType, create_range_sql
@@ -246,8 +247,7 @@ def _named_foreign_key(table: Table, key: ForeignKey) -> str:
 def _options(sequence: Sequence, *, with_type: bool, name: str = "") -> str:
     """The options that are not the usual ones, each with a blank before it."""
     usual = made_sequence("", SequenceOptions(type=sequence.type, increment=sequence.increment))
-    unbounded = replace(usual, minimum=sequence.minimum, maximum=sequence.maximum)
-    start = unbounded.minimum if sequence.increment > 0 else unbounded.maximum
+    start = sequence.minimum if sequence.increment > 0 else sequence.maximum
     parts = [f"SEQUENCE NAME {quote_name(name)}"] if name else []
     if with_type and sequence.type != BIGINT:
         parts.append(f"AS {sequence.type}")
@@ -268,7 +268,7 @@ def _index_column_sql(column: IndexColumn) -> str:
         part = quote_name(column.name)
     else:
         part = column.expression if called_function(column.expression) else f"({column.expression})"
-    part += f" COLLATE {quote_name(column.collation)}" if column.collation else ""
+    part += collate_sql(column.collation)
     part += f" {column.class_sql}" if column.class_sql else ""
     return part + direction_sql(column)
 
@@ -286,9 +286,7 @@ def column_sql(column: Column, table: Table, sequence: Sequence | None) -> str:
     """The definition of a column. `sequence` belongs to its identity."""
     primary = table.declared_primary_key
     in_primary_key = primary is not None and column.name in primary.columns
-    parts = [quote_name(column.name), stored_type_sql(column.domain or column.type)]
-    if column.collation is not None:
-        parts.append(f"COLLATE {quote_name(column.collation)}")
+    parts = [quote_name(column.name), stored_type_sql(column.domain or column.type) + collate_sql(column.collation)]
     if column.default is not None:
         parts.append(f"DEFAULT {column.default}")
     if column.generated is not None:

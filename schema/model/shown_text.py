@@ -1,7 +1,7 @@
 """Spells the names in a stored text as a session would write them."""
 
 from exdbsql.schema.lexer.identifiers import quote_name
-from exdbsql.schema.model.collate_clauses import with_clauses
+from exdbsql.schema.model.collate_clauses import collate_clauses
 from exdbsql.schema.model.extensions import providers
 from exdbsql.schema.model.references import Reference, references_in, replaced
 from exdbsql.schema.model.search_path import STORED_PATH, Names, shown_operator, with_shown_members
@@ -21,7 +21,8 @@ def shown_text(text: str, names: Names) -> str:
         exists = (reference.kind == "type" and stored in known.types) or names.is_relation(stored)
         return names.shown(stored) if exists else None
 
-    text = _with_qualified_members(with_clauses(text, names.shown_collation), stored_names, names.path.database)
+    collations = {(start, end): names.shown_collation(parts[-1]) for parts, start, end in collate_clauses(text)}
+    text = _with_qualified_members(replaced(text, collations), stored_names, names.path.database)
     text = replaced(
         text, {(one.start, one.end): one.spelled(new) for one in references_in(text) if (new := shown(one))}
     )

@@ -9,6 +9,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.types.collations import collate_sql
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.text_types import value_to_text
@@ -106,8 +107,6 @@ def wrong_field_count(target: SqlType, count: int) -> ProgrammingError:
 def create_composite_sql(made: Composite) -> str:
     """The CREATE TYPE statement."""
     fields = (
-        f"{quote_name(one.name)} {stored_type_sql(one.declared)}"
-        + (f" COLLATE {quote_name(one.collation)}" if one.collation else "")
-        for one in made.members
+        f"{quote_name(one.name)} {stored_type_sql(one.declared)}{collate_sql(one.collation)}" for one in made.members
     )
     return f"CREATE TYPE {made} AS ({', '.join(fields)})"

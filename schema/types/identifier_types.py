@@ -6,7 +6,7 @@ from typing import Any, Final
 from exdbsql.schema.lexer.identifiers import truncate_name
 from exdbsql.schema.types.number_types import integer_conversions
 from exdbsql.schema.types.registry import BinaryForm, Modifiers, TypeDefinition
-from exdbsql.schema.types.text_types import value_to_text
+from exdbsql.schema.types.text_types import fitted_conversions
 from exdbsql.schema.types.value_size import INTEGER_BYTES, memory_size, text_size
 from exdbsql.schema.values.conversion import Conversions, out_of_range
 from exdbsql.schema.values.object_names import oid_text, read_oid
@@ -33,12 +33,8 @@ OID_ALIASES: Final = {
 
 def _name(t: Modifiers) -> Conversions:
     """A name is silently cut to 63 bytes, at the end of a character."""
-
-    def coerce(value: Any) -> str | None:
-        return None if value is None else truncate_name(value_to_text(value))
-
     guard = f"type({{v}}) is str and len({{v}}) <= {NAME_BYTES} and {{v}}.isascii()"
-    return Conversions(str, guard, coerce, truncate_name, str)
+    return fitted_conversions(truncate_name, guard)
 
 
 def _oid(t: Modifiers | None) -> Conversions:
@@ -69,10 +65,7 @@ def _alias(name: str) -> TypeDefinition:
 
 
 def _char(t: Modifiers) -> Conversions:
-    def coerce(value: Any) -> str | None:
-        return None if value is None else text_to_char(value_to_text(value))
-
-    return Conversions(str, "type({v}) is str and len({v}) == 1 and 0 < ord({v}) < 128", coerce, text_to_char, str)
+    return fitted_conversions(text_to_char, "type({v}) is str and len({v}) == 1 and 0 < ord({v}) < 128")
 
 
 _CHAR_FORM: Final = BinaryForm(

@@ -106,16 +106,18 @@ def text_conversions() -> Conversions:
     return Conversions(str, "type({v}) is str", coerce, str, str)
 
 
+def fitted_conversions(fit: Callable[[str], str], guard: str) -> Conversions:
+    """Behaviour of a string type that stores what `fit` makes of a value's text."""
+    return Conversions(str, guard, lambda value: None if value is None else fit(value_to_text(value)), fit, str)
+
+
 def varchar_conversions(length: int) -> Conversions:
     """Behaviour of character varying(length), in characters; blanks beyond the length are cut as SQL demands."""
 
     def fit(text: str) -> str:
         return text if len(text) <= length else _cut(text, length, f"character varying({length})")
 
-    def coerce(value: Any) -> str | None:
-        return None if value is None else fit(value_to_text(value))
-
-    return Conversions(str, f"type({{v}}) is str and len({{v}}) <= {length}", coerce, fit, str)
+    return fitted_conversions(fit, f"type({{v}}) is str and len({{v}}) <= {length}")
 
 
 def char_conversions(length: int) -> Conversions:
@@ -124,10 +126,7 @@ def char_conversions(length: int) -> Conversions:
     def fit(text: str) -> str:
         return text.ljust(length) if len(text) <= length else _cut(text, length, f"character({length})")
 
-    def coerce(value: Any) -> str | None:
-        return None if value is None else fit(value_to_text(value))
-
-    return Conversions(str, f"type({{v}}) is str and len({{v}}) == {length}", coerce, fit, str)
+    return fitted_conversions(fit, f"type({{v}}) is str and len({{v}}) == {length}")
 
 
 def trimmed_conversions() -> Conversions:
@@ -136,10 +135,7 @@ def trimmed_conversions() -> Conversions:
     def trim(text: str) -> str:
         return text.rstrip(" ")
 
-    def coerce(value: Any) -> str | None:
-        return None if value is None else trim(value_to_text(value))
-
-    return Conversions(str, "type({v}) is str and not {v}[-1:].isspace()", coerce, trim, str)
+    return fitted_conversions(trim, "type({v}) is str and not {v}[-1:].isspace()")
 
 
 def _cut(text: str, length: int, name: str) -> str:

@@ -15,6 +15,7 @@ from exdbsql.schema.errors import DataError
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.values import interval_units as units
 from exdbsql.schema.values.conversion import shortened
+from exdbsql.schema.values.datetime_text import microseconds
 from exdbsql.schema.values.interval import (
     MICROSECONDS_PER_SECOND,
     MONTHS_PER_YEAR,
@@ -133,13 +134,9 @@ def _add_time(total: Accumulator, field: str, in_minutes: bool) -> set[str]:
         hours, minutes, seconds = 0, hours, minutes
     if minutes > 59 or seconds > 60:
         raise FieldOverflow
-    time = ((hours * 60 + minutes) * 60 + seconds) * MICROSECONDS_PER_SECOND + _fraction_of_second(found[4])
-    total.add_microseconds(-time if field[0] == "-" else time)
+    time = ((hours * 60 + minutes) * 60 + seconds) * MICROSECONDS_PER_SECOND + microseconds(found[4])
+    total.add(units.MICROSECOND, -time if field[0] == "-" else time, 0)
     return {"hour", "minute", "second", "millisecond", "microsecond"}
-
-
-def _fraction_of_second(text: str | None) -> int:
-    return round(_fraction(text) * MICROSECONDS_PER_SECOND)
 
 
 def _fraction(text: str | None) -> float:
@@ -153,7 +150,7 @@ def _add_years_and_months(total: Accumulator, field: str) -> set[str]:
     years, months = int(found[2]), int(found[3])
     if months >= MONTHS_PER_YEAR:
         raise FieldOverflow
-    total.add_months((years * MONTHS_PER_YEAR + months) * (-1 if found[1] == "-" else 1))
+    total.add(units.MONTH, (years * MONTHS_PER_YEAR + months) * (-1 if found[1] == "-" else 1), 0)
     return {"month"}
 
 

@@ -83,14 +83,6 @@ class Accumulator:
         else:
             self._months += round(fraction * unit.months)
 
-    def add_months(self, months: int) -> None:
-        """Adds whole months."""
-        self._months += months
-
-    def add_microseconds(self, microseconds: int) -> None:
-        """Adds whole microseconds."""
-        self._microseconds += microseconds
-
     def _add_days(self, days: float) -> None:
         self._days += int(days)
         self._add_fraction(days - int(days), MICROSECONDS_PER_DAY)
