@@ -9,11 +9,14 @@ from __future__ import annotations
 import json
 import re
 import sys
+from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.lexer.tokens import Token, TokenKind
 from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.syntax.reader import END, NUMBER, PARAMETER, STRING, Reader
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.types.number_types import read_numeric
 from exdbsql.schema.values.json_text import whole_number
@@ -24,9 +27,9 @@ _TOKEN: Final = re.compile(
     r"""\s*(?:
       (?P<number>(?:[0-9]+\.[0-9]*|\.[0-9]+|[0-9]+)(?:[eE][+-]?[0-9]+)?)
     | (?P<string>"(?:[^"\\]|\\.)*")
-    | (?P<variable>\$(?:\w+|"(?:[^"\\]|\\.)*"))
+    | (?P<parameter>\$(?:\w+|"(?:[^"\\]|\\.)*"))
     | (?P<word>[^\W0-9][\w$]*)
-    | (?P<sign>\*\*|\|\||&&|==|!=|<>|<=|>=|[-+*/%$@.()\[\],?!<>{}])
+    | (?P<symbol>\*\*|\|\||&&|==|!=|<>|<=|>=|[-+*/%$@.()\[\],?!<>{}])
     )""",
     re.VERBOSE | re.DOTALL,
 )
@@ -71,41 +74,33 @@ def _misplaced(message: str) -> DataError:
     return DataError(message, sqlstate=sqlstate.SYNTAX_ERROR)
 
 
-class _Parser:
+def _syntax_error(near: str) -> DataError:
+    what = "at end" if near == END else f'at or near "{near}"'
+    return DataError(f"syntax error {what} of jsonpath input", sqlstate=sqlstate.SYNTAX_ERROR)
+
+
+def _scan(text: str) -> Iterator[Token]:
+    """The tokens of a path. Each has its text as its value, and a variable counts as a parameter."""
+    at = 0
+    while found := _TOKEN.match(text, at):
+        if preempted:
+            give_way()
+        assert found.lastgroup is not None
+        yield Token(TokenKind(found.lastgroup), found[found.lastgroup], at, at := found.end())
+    if rest := text[at:].strip():
+        raise _syntax_error(rest[0])
+
+
+class _Parser(Reader):
     def __init__(self, text: str) -> None:
-        self.text = text
-        self.tokens: list[tuple[str, str]] = []
-        self.at = at = 0
-        while text[at:].strip():
-            if preempted:
-                give_way()
-            found = _TOKEN.match(text, at)
-            if found is None:
-                raise self.failure(text[at:].strip()[0])
-            assert found.lastgroup is not None
-            self.tokens.append((found.lastgroup, found.group(found.lastgroup)))
-            at = found.end()
+        super().__init__(text, list(_scan(text)))
         self.filters = self.brackets = 0
 
-    def failure(self, near: str | None = None) -> DataError:
-        where = near if near is not None else self.tokens[self.at][1] if self.at < len(self.tokens) else None
-        what = "at end" if where is None else f'at or near "{where}"'
-        return DataError(f"syntax error {what} of jsonpath input", sqlstate=sqlstate.SYNTAX_ERROR)
+    def failure(self) -> DataError:
+        return _syntax_error(self.tokens[self.at].value)
 
-    def peek(self, offset: int = 0) -> str:
-        return self.tokens[self.at + offset][1] if self.at + offset < len(self.tokens) else ""
-
-    def kind(self) -> str:
-        return self.tokens[self.at][0] if self.at < len(self.tokens) else ""
-
-    def accept(self, *words: str) -> bool:
-        if tuple(self.peek(i) for i in range(len(words))) == words:
-            self.at += len(words)
-            return True
-        return False
-
-    def expect(self, word: str) -> None:
-        if not self.accept(word):
+    def expect(self, *keys: str) -> None:
+        if not self.accept(*keys):
             raise self.failure()
 
     def path(self) -> Path:
@@ -113,7 +108,7 @@ class _Parser:
         if not strict:
             self.accept("lax")
         root = self.any_of()
-        if self.at < len(self.tokens):
+        if self.key != END:
             raise self.failure()
         return Path(strict, root)
 
@@ -138,7 +133,7 @@ class _Parser:
 
     def test(self) -> Node:
         if self.accept("!"):
-            if self.peek() == "exists":
+            if self.key == "exists":
                 return ("not", self.test())
             self.expect("(")
             inner = self.predicate_of(self.any_of())
@@ -151,10 +146,8 @@ class _Parser:
         left = self.sum()
         if is_predicate(left):
             return ("unknown", left) if self.accept("is", "unknown") else left
-        if self.peek() in _COMPARISONS:
-            op = _COMPARISONS[self.peek()]
-            self.at += 1
-            return ("compare", op, left, self.sum())
+        if op := self.accept_one_of(*_COMPARISONS):
+            return ("compare", _COMPARISONS[op], left, self.sum())
         if self.accept("starts", "with"):
             return ("starts", left, self.primary())
         if self.accept("like_regex"):
@@ -163,7 +156,7 @@ class _Parser:
         return left
 
     def string(self) -> str:
-        if self.kind() != "string":
+        if self.key != STRING:
             raise self.failure()
         return str(self.literal())
 
@@ -171,24 +164,18 @@ class _Parser:
 
     def sum(self) -> Node:
         left = self.product()
-        while self.peek() in ("+", "-"):
-            op = self.peek()
-            self.at += 1
+        while op := self.accept_one_of("+", "-"):
             left = ("arithmetic", op, left, self.product())
         return left
 
     def product(self) -> Node:
         left = self.signed()
-        while self.peek() in ("*", "/", "%") and self.kind() == "sign":
-            op = self.peek()
-            self.at += 1
+        while op := self.accept_one_of("*", "/", "%"):
             left = ("arithmetic", op, left, self.signed())
         return left
 
     def signed(self) -> Node:
-        if self.kind() == "sign" and self.peek() in ("+", "-"):
-            op = self.peek()
-            self.at += 1
+        if op := self.accept_one_of("+", "-"):
             return ("sign", op, self.signed())
         return self.accessed()
 
@@ -211,12 +198,10 @@ class _Parser:
                 return node
 
     def primary(self) -> Node:
-        kind = self.kind()
-        if kind in ("number", "string"):
+        if self.key in (NUMBER, STRING):
             return ("value", self.literal())
-        if kind == "variable":
-            name = self.tokens[self.at][1][1:]
-            self.at += 1
+        if self.key == PARAMETER:
+            name = self.take().value[1:]
             return ("variable", self.unquoted(name) if name.startswith('"') else name)
         for word, value in (("true", True), ("false", False), ("null", None)):
             if self.accept(word):
@@ -238,9 +223,8 @@ class _Parser:
         raise self.failure()
 
     def literal(self) -> Any:
-        kind, text = self.tokens[self.at]
-        self.at += 1
-        if kind == "number":
+        kind, text = self.key, self.take().value
+        if kind == NUMBER:
             return whole_number(text) if text.isdigit() else read_numeric(text)
         return self.unquoted(text)
 
@@ -249,7 +233,7 @@ class _Parser:
         try:
             return str(json.loads(standard, strict=False))
         except ValueError:
-            raise self.failure(text) from None
+            raise _syntax_error(text) from None
 
     # accessors
 
@@ -258,19 +242,18 @@ class _Parser:
             return ("members", node)
         if self.accept("**"):
             return self.everything(node)
-        kind, text = self.tokens[self.at] if self.at < len(self.tokens) else ("", "")
-        if kind == "string":
+        if self.key == STRING:
             return ("member", node, self.string())
-        if kind != "word":
+        if not self.is_label():
             raise self.failure()
-        self.at += 1
+        text = self.take().value
         if text.lower() in _METHODS and self.accept("("):
             return ("method", node, text.lower(), self.arguments(text.lower()))
         return ("member", node, text)
 
     def arguments(self, method: str) -> tuple[Any, ...]:
         args: list[Any] = []
-        while self.peek() != ")" and len(args) < _METHODS[method] and (not args or self.accept(",")):
+        while self.key != ")" and len(args) < _METHODS[method] and (not args or self.accept(",")):
             is_negative = method == "decimal" and not self.accept("+") and self.accept("-")
             args.append(self.string() if method == "datetime" else -self.integer() if is_negative else self.integer())
         self.expect(")")
@@ -289,20 +272,15 @@ class _Parser:
         return -1 if self.accept("last") else self.integer()
 
     def integer(self) -> int:
-        if self.kind() != "number" or not self.peek().isdigit():
+        if self.key != NUMBER or not self.tokens[self.at].value.isdigit():
             raise self.failure()
         return int(self.literal())
 
     def subscripts(self, node: Node) -> Node:
         if self.accept("*", "]"):
             return ("elements", node)
-        ranges = []
         self.brackets += 1
-        while True:
-            low = self.sum()
-            ranges.append((low, self.sum() if self.accept("to") else None))
-            if not self.accept(","):
-                break
+        ranges = self.list_of(lambda _: (self.sum(), self.sum() if self.accept("to") else None))
         self.brackets -= 1
         self.expect("]")
         return ("subscripts", node, tuple(ranges))
