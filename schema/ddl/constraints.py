@@ -264,9 +264,9 @@ def continues_expression(previous: Token | None, token: Token, following: Token 
 
 def _refuse_timing(reader: UtilityReader) -> None:
     """Raises for DEFERRABLE and its like behind what is always checked at once: CHECK, NOT NULL, DEFAULT."""
-    token = reader.token()
-    if clause := reader.accept_phrase(("NOT DEFERRABLE", "DEFERRABLE", "INITIALLY")):
-        raise reader.invalid(f"misplaced {clause} clause", token)
+    clause = "not deferrable" if reader.next_is("not", "deferrable") else reader.key
+    if clause in ("not deferrable", "deferrable", "initially"):
+        raise reader.invalid(f"misplaced {clause.upper()} clause", reader.token())
 
 
 def _read_key_options(reader: UtilityReader) -> tuple[bool, bool]:

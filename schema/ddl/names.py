@@ -1,7 +1,7 @@
 """Parses the names, column lists and short clauses that many statements share."""
 
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import TypeVar
 
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.tokens import TokenKind
@@ -9,9 +9,6 @@ from exdbsql.schema.syntax.reader import NUMBER
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 T = TypeVar("T")
-
-TEMPORARY: Final = tuple(f"{scope} {word}" for scope in ("", "local", "global") for word in ("temp", "temporary"))
-"""LOCAL and GLOBAL mean nothing before them, as in PostgreSQL."""
 
 
 def read_relation_name(reader: UtilityReader) -> str:
@@ -52,6 +49,13 @@ def read_dropped(reader: UtilityReader, read_name: Callable[[UtilityReader], T])
     """Consume ``[IF EXISTS] name, ... [CASCADE | RESTRICT]``. Return the names, `if_exists` and `cascade`."""
     if_exists = read_if_exists(reader)
     return tuple(reader.list_of(read_name)), if_exists, read_cascade(reader)
+
+
+def read_temporary(reader: UtilityReader) -> bool:
+    """Consume an optional TEMP or TEMPORARY. LOCAL and GLOBAL mean nothing before them, as in PostgreSQL."""
+    if reader.peek() in ("temp", "temporary"):
+        reader.accept_one_of("local", "global")
+    return reader.accept_one_of("temp", "temporary") is not None
 
 
 def read_cascade(reader: UtilityReader) -> bool:

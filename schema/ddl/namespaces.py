@@ -91,11 +91,12 @@ def read_setting_value(reader: UtilityReader, setting: str) -> str | None:
 
 
 def _read_set_schema(reader: UtilityReader) -> ddl.SetSchema | None:
-    kind = next((kind for kind in _MOVABLE if reader.next_is("alter", kind)), None)
     is_materialized = reader.next_is("alter", "materialized", "view")
-    kind = "table" if is_materialized else kind
+    kind = "table" if is_materialized else reader.peek()
+    if reader.key != "alter" or kind not in _MOVABLE:
+        return None
     last = [token for at in range(14) if (token := reader.token(at)) is not None][-3:-1]
-    if kind is None or [token.value for token in last] != ["set", "schema"]:
+    if [token.value for token in last] != ["set", "schema"]:
         return None
     reader.expect("alter", *(("materialized", "view") if is_materialized else (kind,)))
     if_exists = read_if_exists(reader)

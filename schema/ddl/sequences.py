@@ -2,7 +2,13 @@
 
 from typing import Any, Final
 
-from exdbsql.schema.ddl.names import TEMPORARY, read_dropped, read_if_exists, read_if_not_exists, read_relation_name
+from exdbsql.schema.ddl.names import (
+    read_dropped,
+    read_if_exists,
+    read_if_not_exists,
+    read_relation_name,
+    read_temporary,
+)
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import Identity
@@ -20,9 +26,13 @@ _NUMBER_OPTIONS: Final = {
 
 def read_sequence_statement(reader: UtilityReader) -> ddl.DdlStatement | None:
     """The next statement if it is one of this module's. Otherwise nothing is consumed."""
-    if phrase := reader.accept_phrase(f"create {kind} sequence" for kind in ("", "unlogged", *TEMPORARY)):
-        if_not_exists, name = read_if_not_exists(reader), read_relation_name(reader)
-        return ddl.CreateSequence(name, read_sequence_options(reader), if_not_exists, is_temporary="temp" in phrase)
+    start = reader.at
+    if reader.accept("create"):
+        is_temporary = not reader.accept("unlogged") and read_temporary(reader)
+        if reader.accept("sequence"):
+            if_not_exists, name = read_if_not_exists(reader), read_relation_name(reader)
+            return ddl.CreateSequence(name, read_sequence_options(reader), if_not_exists, is_temporary)
+    reader.move_to(start)
     if reader.accept("drop", "sequence"):
         return ddl.DropSequence(*read_dropped(reader, read_relation_name))
     if not reader.accept("alter", "sequence"):

@@ -8,7 +8,13 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.alter import skip_to_next_action
-from exdbsql.schema.ddl.names import TEMPORARY, read_dropped, read_if_exists, read_located_columns, read_relation_name
+from exdbsql.schema.ddl.names import (
+    read_dropped,
+    read_if_exists,
+    read_located_columns,
+    read_relation_name,
+    read_temporary,
+)
 from exdbsql.schema.ddl.storage import read_parameters
 from exdbsql.schema.ddl.unsupported import unsupported_action
 from exdbsql.schema.errors import ProgrammingError
@@ -39,7 +45,7 @@ def read_view_statement(reader: UtilityReader) -> ddl.DdlStatement | None:
         return ddl.DropView(*read_dropped(reader, read_relation_name))
     start = reader.at
     if reader.accept("create"):
-        or_replace, is_temporary = reader.accept("or", "replace"), bool(reader.accept_phrase(TEMPORARY))
+        or_replace, is_temporary = reader.accept("or", "replace"), read_temporary(reader)
         if (is_recursive := reader.accept("recursive", "view")) or reader.accept("view"):
             return _read_create(reader, or_replace=or_replace, is_temporary=is_temporary, is_recursive=is_recursive)
     reader.move_to(start)

@@ -63,7 +63,7 @@ def _without_qualifier(tokens: list[Token], own_name: str) -> list[Token]:
             kept.pop()
         else:
             kept.append(token)
-        is_name = token.kind in (TokenKind.WORD, TokenKind.QUOTED_NAME) and token.value == own_name
+        is_name = token.value == own_name and token.kind in (TokenKind.WORD, TokenKind.QUOTED_NAME)
         is_own = is_name and not (len(kept) > 1 and kept[-2].is_symbol("."))
     return kept
 
@@ -184,7 +184,7 @@ def _with_operators(text: str, tokens: Iterable[Token]) -> Iterator[Token]:
 
 
 def _is_operator_piece(token: Token) -> bool:
-    return token.kind in (TokenKind.SYMBOL, TokenKind.PARAMETER) and set(token.value) <= _OPERATOR_CHARACTERS
+    return _OPERATOR_CHARACTERS.issuperset(token.value) and token.kind in (TokenKind.SYMBOL, TokenKind.PARAMETER)
 
 
 def _operators(text: str, start: int, end: int) -> Iterator[Token]:

@@ -8,25 +8,26 @@ from collections.abc import Callable, Hashable, Iterable
 from dataclasses import fields, is_dataclass
 from enum import Enum
 from functools import cache, partial
-from operator import pos
+from operator import attrgetter, pos
 from types import NoneType, UnionType
-from typing import Any, Literal, TypeVar, cast, get_args, get_origin, get_type_hints
+from typing import Any, Final, Literal, TypeVar, cast, get_args, get_origin, get_type_hints
 
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import parse_type
 
 T = TypeVar("T")
 _Decoder = Callable[[Any], Any]
+_PLAIN: Final = (str, bool, NoneType, int, float)
 
 
 def to_wire(value: Any) -> Any:
     """A definition, or a tuple of them, as lists and dicts. A type in it must be built in."""
+    if isinstance(value, tuple):
+        return [one if type(one) in _PLAIN else to_wire(one) for one in value]
     if isinstance(value, Enum):
         return value.value
-    if value is None or isinstance(value, (str, int, float)):
+    if isinstance(value, _PLAIN):
         return value
-    if isinstance(value, tuple):
-        return list(map(to_wire, value))
     if isinstance(value, SqlType):
         return str(value)
     found = ((field, getattr(value, field.name)) for field in fields(value))
@@ -34,8 +35,9 @@ def to_wire(value: Any) -> Any:
 
 
 def fields_to_wire(value: Any) -> list[Any]:
-    """A dataclass as a list of its positional fields."""
-    return [to_wire(getattr(value, name)) for name in value.__match_args__]
+    """A dataclass as a list of its two or more positional fields."""
+    packed: list[Any] = to_wire(attrgetter(*value.__match_args__)(value))
+    return packed
 
 
 def from_wire(kind: type[T], packed: Any) -> T:

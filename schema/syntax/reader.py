@@ -118,7 +118,7 @@ class Reader:
 
     def accept(self, key: str, *more: str) -> bool:
         """Consume these keys if they come next."""
-        if self.key != key or (more and not self.next_is(key, *more)):
+        if self.key != key or (more and (self.keys[self.at + 1] != more[0] or not self.next_is(key, *more))):
             return False
         self.move_to(self.at + 1 + len(more))
         return True
