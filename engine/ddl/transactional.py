@@ -21,6 +21,7 @@ from exdbsql.schema.model.ddl_statements import (
     DdlStatement,
     DropTable,
 )
+from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
 def execute_in_transaction(database: EngineState, transaction: Transaction, statement: DdlStatement) -> None:
@@ -42,6 +43,7 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
 
 def _execute(database: EngineState, transaction: Transaction, statement: DdlStatement) -> None:
     temporary, below = transaction.temporary, transaction.below
+    statement = replace(statement, keeps_history=database.has_level_4() and not in_startup_schema())
     if (own := for_temporary(statement, below)) is not None:
         transaction.temporary = execute_temporary(transaction, temporary, _ignoring_padding(own))
         return

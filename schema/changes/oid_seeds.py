@@ -5,6 +5,8 @@
 3. The seed of a dropped object is removed.
 4. An enum type keeps the list of its label renames. That tells its former versions from other types of its name.
 5. The seed of a new unique key ends with a higher number than those of the keys on the same columns.
+
+Rules 4 and 5 apply only with `Statement.keeps_history`.
 """
 
 from collections.abc import Callable, Iterator
@@ -20,7 +22,6 @@ from exdbsql.schema.model.partition_members import table_of_index
 from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.domain_types import Domain
-from exdbsql.schema.versioning.overrides import in_startup_schema
 
 _Place = tuple[str, str, int]
 """The schema and own name of an object, and its position among the overloads of that name."""
@@ -48,11 +49,11 @@ def with_seeds(before: Dictionary, made: Dictionary, statement: DdlStatement) ->
         kept = {key: before.oid_of.seed(*was) for key, was in former.items()}
         made = _edited(made, {key: key.name for key in removed} | kept)
         for key, was in former.items():
-            if key.kind == "label":
+            if key.kind == "label" and statement.keeps_history:
                 history = SeedKey(LABEL_RENAMES, key.owner, "")
                 made = _edited(made, {history: f"{key.name}\0{was.name}\0{made.oid_of.seed(*history)}"})
         for key in sorted(added.keys() - former.keys()):
-            if rank := _rank_among_keys(before, made, key):
+            if rank := _rank_among_keys(before, made, key) if statement.keeps_history else 0:
                 made = _edited(made, {key: f"{key.name}\0{rank}"})
             while _is_taken(made, key):
                 made = _edited(made, {key: f"{made.oid_of.seed(*key)}\0{rank or made.version}"})
@@ -60,8 +61,8 @@ def with_seeds(before: Dictionary, made: Dictionary, statement: DdlStatement) ->
 
 
 def _rank_among_keys(before: Dictionary, made: Dictionary, key: SeedKey) -> int:
-    """The number of rule 5, or 0. Nodes of all releases must derive the same OIDs from a start-up schema."""
-    if key.kind != "class" or in_startup_schema() or (table := table_of_index(made, key.name)) is None:
+    """The number of rule 5, or 0."""
+    if key.kind != "class" or (table := table_of_index(made, key.name)) is None:
         return 0
     index = made.indexes.get(key.name)
     columns = index.column_names if index else next(one.columns for one in table.unique_keys if one.name == key.name)

@@ -33,7 +33,7 @@ _DEFAULT_DATABASE_KEY: Final = 5
 RESERVED_DATABASES: Final = {"template1": 1, "template0": 4, "postgres": 6}
 """The names that exist on every PostgreSQL server. CREATE DATABASE refuses them."""
 LABEL_RENAMES: Final = "label renames"
-"""The kind of the entry that has `Oids.label_renames` in place of a seed."""
+"""The kind of the entry that lists the new and the old label of each RENAME VALUE of a type, the latest first."""
 
 
 class SeedKey(NamedTuple):
@@ -71,10 +71,18 @@ class Oids:
         """The seed of a type, table or view."""
         return self._seeds.get(("type", "", name)) or self.seed("class", "", name)
 
-    def label_renames(self, enum: str) -> list[tuple[str, str]]:
-        """The new and the old label of each RENAME VALUE of a type, the latest first."""
-        labels = self.seed(LABEL_RENAMES, self.owner_seed(enum), "").split("\0")
-        return list(zip(labels[::2], labels[1::2], strict=False))
+    def spellings(self, enum: SqlType | None) -> list[tuple[str, ...]]:
+        """The labels of an enum type: now, and with more and more of its renames undone. Other types have none.
+
+        Renames below feature level 4 are not listed, but the seeds still tell the first name of each label.
+        """
+        if enum is None or enum.labels is None:
+            return []
+        found, owner = [enum.labels], self.owner_seed(enum.name)
+        renames = self.seed(LABEL_RENAMES, owner, "").split("\0")
+        for new, old in zip(renames[::2], renames[1::2], strict=False):
+            found.append(tuple(old if label == new else label for label in found[-1]))
+        return [*found, tuple(self.seed("label", owner, label).partition("\0")[0] for label in enum.labels)]
 
     def named(self, kind: str, name: str) -> int:
         """The OID of an object in a schema, such as a collation."""

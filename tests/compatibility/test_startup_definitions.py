@@ -133,6 +133,14 @@ def test_nodes_of_both_releases_start_with_one_version():
     assert canonical(load_startup_schema(CASCADES)).version == int(former)
 
 
+def test_nodes_of_both_releases_give_equal_keys_the_same_oids():
+    schema = "CREATE TABLE t (id int PRIMARY KEY); CREATE UNIQUE INDEX i ON t (id)"
+    code = "exdbsql.init_runtime(); made = exdbsql.api.canonical(exdbsql.load_dictionary(sys.argv[1]))"
+    former = released.run(f"{code}; print(made.oid_of.relation('i'))", schema, commit=released.LEVEL_3_COMMIT)
+    loaded = load_startup_schema(schema)
+    assert canonical(loaded).oid_of.relation("i") == loaded.oid_of.relation("i") == int(former)
+
+
 @pytest.mark.parametrize(
     "schema",
     [SCHEMA, MIGRATIONS, INDIRECT, STRINGS, CASCADES, UNNOTICED],

@@ -234,9 +234,11 @@ def con(request):
 
 
 @pytest.mark.parametrize(("older", "later"), [(a, b) for a in KEYS for b in KEYS if {a, b} != {"primary"}])
-def test_a_foreign_key_outlives_a_later_key(con, older, later):
+@pytest.mark.parametrize("layout", ["", "PARTITION BY LIST (a)"])
+def test_a_foreign_key_outlives_a_later_key(con, older, later, layout):
     used = "SELECT conindid::regclass::text FROM pg_constraint WHERE contype = 'f'"
-    run(con, f"CREATE TABLE p (a int); {KEYS[older][0].format('older')}; CREATE TABLE c (a int REFERENCES p (a))")
+    run(con, f"CREATE TABLE p (a int) {layout}; {KEYS[older][0].format('older')}")
+    run(con, "CREATE TABLE c (a int REFERENCES p (a))")
     for option in (" CASCADE", ""):
         run(con, f"{KEYS[later][0].format('added')}; ALTER INDEX added RENAME TO later")
         shown = con.execute(used).fetchall()

@@ -16,7 +16,6 @@ from exdbsql.schema.types.nested_types import is_user_defined, with_element, wit
 from exdbsql.schema.types.sql_types import SqlType, record_of
 
 _Spellings = list[tuple[str, ...]]
-"""The labels of a type: now, and with more and more of its renames undone."""
 
 
 def _present_type(dictionary: Dictionary, kind: SqlType) -> SqlType:
@@ -35,13 +34,7 @@ def _present_type(dictionary: Dictionary, kind: SqlType) -> SqlType:
 
 
 def _spellings(dictionary: Dictionary, name: str) -> _Spellings:
-    present = dictionary.types.get(name)
-    if present is None or present.labels is None:
-        return []
-    found = [present.labels]
-    for new, old in dictionary.oid_of.label_renames(name):
-        found.append(tuple(old if label == new else label for label in found[-1]))
-    return found
+    return dictionary.oid_of.spellings(dictionary.types.get(name))
 
 
 def in_present_version(dictionary: Dictionary, value: Expr) -> Expr:

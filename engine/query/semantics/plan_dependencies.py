@@ -257,4 +257,5 @@ def _state(names: Names, name: str) -> tuple[object, ...]:
         user = names.path.user
         may_draw = user == SUPERUSER or access.allows(user, ObjectKey("sequence", name), "USAGE", "UPDATE")
         return sequence, id(sequence), may_draw
-    return dictionary.types.get(name), dictionary.oid_of.label_renames(name), name in dictionary.relation_names()
+    kind = dictionary.types.get(name)
+    return kind, dictionary.oid_of.spellings(kind), name in dictionary.relation_names()

@@ -69,6 +69,19 @@ def test_a_rename_records_nothing_below_feature_level_3(con):
     assert not con.session.dictionary.oids
 
 
+def test_feature_level_3_has_only_the_seeds_that_its_release_maintains(con):
+    con.session.engine.has_level_4 = lambda: False
+    con.execute("ALTER TABLE a ADD UNIQUE (x)")
+    con.execute("ALTER TABLE a ADD PRIMARY KEY (x)")
+    con.execute("CREATE TYPE e AS ENUM ('old')")
+    con.execute("CREATE TABLE t (e e)")
+    con.execute(
+        "DO $$DECLARE x e := 'old'; BEGIN ALTER TYPE e RENAME VALUE 'old' TO 'new'; INSERT INTO t VALUES (x); END$$"
+    )
+    assert dict(con.session.dictionary.oids) == {("label", "e", "new"): "old"}
+    assert con.execute("TABLE t").fetchall() == [("new",)]
+
+
 @pytest.mark.parametrize("kind", ["regclass[]", '"char"', "information_schema.yes_or_no"])
 def test_new_column_types_need_feature_level_3(kind):
     made = after(f"CREATE TABLE t (c {kind})")
