@@ -31,7 +31,7 @@ from exdbsql.schema.model.publications import DEFAULT_IDENTITY
 from exdbsql.schema.model.refs import Ref, routine_ref
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.shown_text import shown_text
-from exdbsql.schema.model.table import Check, Column, CommentKey, Identity, IndexDef, Table, UniqueKey
+from exdbsql.schema.model.table import Check, Column, CommentKey, Identity, IndexColumn, IndexDef, Table, UniqueKey
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN
 from exdbsql.schema.values.array import Array
 
@@ -106,16 +106,16 @@ def is_required(table: Table | None, column: Column) -> bool:
 
 def _index_columns(source: CatalogSource, index: IndexDef) -> list[Column]:
     table = source.dictionary.tables[index.table]
-    plain = {c.name: Column(c.name, c.type, domain=c.domain, collation=c.collation) for c in table.columns}
-    keys = [
-        plain[part.name]
-        if part.expression is None
-        else Column(called_name(part.expression) or "expr", source.expression_type(part.expression, table))
-        for part in index.columns
-    ]
-    pairs = zip(keys, index.columns, strict=True)
-    keys = [replace(key, collation=part.collation or part.inert_collation or key.collation) for key, part in pairs]
-    return keys + [plain[name] for name in index.include]
+    found = []
+    for part in (*index.columns, *map(IndexColumn, index.include)):
+        collation = part.collation or part.inert_collation
+        if part.expression is None:
+            own = table.column(part.name)
+            found.append(Column(own.name, own.type, domain=own.domain, collation=collation or own.collation))
+        else:
+            kind = source.expression_type(part.expression, table)
+            found.append(Column(called_name(part.expression) or "expr", kind, collation=collation))
+    return found
 
 
 def relation_columns(source: CatalogSource, name: str) -> Iterable[Column]:
