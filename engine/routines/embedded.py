@@ -64,9 +64,10 @@ class Embedded:
         self.run: RowFunction = self._select
 
     def revalidate(self, states: NameStates) -> bool:
-        """Whether preparing it now would give the same. Only the latest preparation is known.
+        """Whether the prepared statement stays valid after DDL.
 
-        Without `finish`, a lack of privileges must be found by preparing it, or the error would not quote it.
+        A statement with several shapes of records is prepared again, because only the latest one can be checked. So is
+        one without `finish`: its caller runs it, and an error about privileges would then lack the statement's text.
         """
         has_one_form = len(self._by_shapes) == 1 and self._finish is not None
         return has_one_form and (self._statement is None or self._statement.revalidate())
@@ -102,7 +103,7 @@ class ExpressionCode:
         self._casts, self._declared, self._cache = casts, declared, CodeCache(_MAX_PREPARED)
 
     def get(self, variables: VisibleVariables, names: Names) -> tuple[PlanDependencies, _BoundCode]:
-        """The code for the present shapes of the variables, after its dependencies."""
+        """The dependencies and the code for the present shapes of the variables."""
         return self._cache.get(tuple(variables.shapes.values()), names, partial(self._compiled, variables))
 
     def _compiled(self, variables: VisibleVariables, names: Names) -> _BoundCode:
@@ -140,9 +141,8 @@ class Expression(Embedded):
 
     def revalidate(self, states: NameStates) -> bool:
         needed = self._dependencies
-        return bool(needed and needed.path == states.names.path and needed.hold(states, {})) and super().revalidate(
-            states
-        )
+        is_valid = needed is not None and needed.path == states.names.path and needed.hold(states, {})
+        return is_valid and super().revalidate(states)
 
     def _prepared(self, variables: VisibleVariables) -> RowFunction:
         sites, sql, names = self._sites, self._sql, self._sites.host.names()
