@@ -5,37 +5,10 @@ They end transactions, change settings, and inspect or repair the cluster. None 
 
 from typing import Final
 
-from exdbsql.commands.syntax.cluster_syntax import AlterCluster
-from exdbsql.commands.syntax.control import (
-    Begin,
-    Commit,
-    Discard,
-    Release,
-    Rollback,
-    RollbackTo,
-    SetModes,
-    SetSavepoint,
-    SetVariable,
-    Show,
-    parse_control,
-)
-from exdbsql.commands.syntax.cursor_syntax import Close
-from exdbsql.commands.syntax.prepared_syntax import Deallocate
+from exdbsql.commands.statement import Independent
+from exdbsql.commands.syntax.control import SetVariable, Show, parse_control
 from exdbsql.schema.errors import Error
 
-_INDEPENDENT: Final = (
-    AlterCluster,
-    Begin,
-    Close,
-    Commit,
-    Deallocate,
-    Discard,
-    Release,
-    Rollback,
-    RollbackTo,
-    SetModes,
-    SetSavepoint,
-)
 _SHOWN_DEFINITIONS: Final = frozenset({"tables", "columns", "indexes", "index", "create"})
 _ROLE_SETTINGS: Final = frozenset({"role", "session_authorization"})
 
@@ -50,4 +23,4 @@ def uses_definitions(sql: str) -> bool:
         return statement.words[0] in _SHOWN_DEFINITIONS
     if isinstance(statement, SetVariable):
         return statement.name in _ROLE_SETTINGS
-    return not isinstance(statement, _INDEPENDENT)
+    return not isinstance(statement, Independent)

@@ -3,6 +3,7 @@
 from itertools import pairwise
 from typing import Final
 
+from exdbsql.commands.statement import Control
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.changes.ownership import relation_key
 from exdbsql.schema.ddl.names import read_column_names
@@ -33,7 +34,7 @@ class Relation:
 
 
 @lazy_dataclass(frozen=True)
-class NoEffect:
+class NoEffect(Control):
     """A statement that changes nothing.
 
     Attributes:

@@ -29,6 +29,7 @@ from exdbsql.commands.no_effect import NoEffect
 from exdbsql.commands.planning.statement_cache import DdlText
 from exdbsql.commands.prepared import executed_query, run_prepared
 from exdbsql.commands.show import eviction_answer, exchange_answer, quarantine_answer, show
+from exdbsql.commands.statement import Control
 from exdbsql.commands.stored_settings import check_stored_setting
 from exdbsql.commands.syntax.cluster_syntax import AlterCluster
 from exdbsql.commands.syntax.control import (
@@ -37,7 +38,6 @@ from exdbsql.commands.syntax.control import (
     Checkpoint,
     CommentOnLargeObject,
     Commit,
-    Control,
     CreateTableAs,
     Discard,
     InvalidateConstraints,

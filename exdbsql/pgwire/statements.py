@@ -15,8 +15,9 @@ from exdbsql.cluster.information import ExchangeReport
 from exdbsql.commands.placeholders import placeholder_number, replace_placeholders, with_casts, without_arguments
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.show import eviction_answer, exchange_answer, quarantine_answer
+from exdbsql.commands.statement import Control
 from exdbsql.commands.syntax.catalog_update_syntax import read_catalog_update
-from exdbsql.commands.syntax.control import Control, CreateTableAs, Show, parse_control
+from exdbsql.commands.syntax.control import CreateTableAs, Show, parse_control
 from exdbsql.commands.syntax.cursor_syntax import Declare, Fetch
 from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange, Quarantine
 from exdbsql.commands.syntax.prepared_syntax import Execute, Prepare

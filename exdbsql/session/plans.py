@@ -11,7 +11,8 @@ from typing import Any, Final
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.definitions.roles import hide_passwords
 from exdbsql.commands.planning.statement_cache import DdlText, PlannedStatement, StatementCache
-from exdbsql.commands.syntax.control import AccessText, Control, Truncate
+from exdbsql.commands.statement import Control
+from exdbsql.commands.syntax.control import AccessText, Truncate
 from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.commands.syntax.resolution import WITH_NAMES, resolved_statement
 from exdbsql.engine.ddl.rebase import follow

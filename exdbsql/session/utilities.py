@@ -9,10 +9,10 @@ from typing import Final
 
 from exdbsql.commands.copy.copy_in import CopyingSession
 from exdbsql.commands.planning.statement_cache import DdlText, DefinitionsChanged
+from exdbsql.commands.statement import Control, TransactionControl
 from exdbsql.commands.syntax.control import (
     Begin,
     Commit,
-    Control,
     CreateTableAs,
     Listen,
     Modes,
@@ -41,7 +41,6 @@ _SAVED: Final[Answer] = (Shape("SAVEPOINT"), None, 0, None)
 _RELEASED: Final[Answer] = (Shape("RELEASE"), None, 0, None)
 _PLAIN_BEGIN: Final = Begin(Modes())
 _PLAIN_COMMIT: Final = Commit()
-TRANSACTION_CONTROL: Final = (Begin, Commit, Rollback, SetSavepoint, Release, RollbackTo)
 _MOST_CONTROLS: Final = 64
 _LONGEST_CONTROL: Final = 4096
 
@@ -75,7 +74,7 @@ class Utilities:
 
     def run(self, sql: str, statement: Control | DdlText, parameters: Parameters) -> Answer:
         """Run a parsed statement."""
-        if isinstance(statement, TRANSACTION_CONTROL) and len(sql) <= _LONGEST_CONTROL:
+        if isinstance(statement, TransactionControl) and len(sql) <= _LONGEST_CONTROL:
             self._remember_control(sql, statement)
         try:
             answer = self._run(sql, statement, parameters)

@@ -16,8 +16,9 @@ from exdbsql.commands.planning.binding import fast_binder
 from exdbsql.commands.planning.cache_budget import CacheBudget
 from exdbsql.commands.planning.procedures import plan_do, with_procedure
 from exdbsql.commands.planning.slice_bounds import with_explicit_bounds
+from exdbsql.commands.statement import Control
 from exdbsql.commands.syntax.catalog_update_syntax import read_catalog_update
-from exdbsql.commands.syntax.control import AccessText, Control, Release, RollbackTo, SetSavepoint, parse_control
+from exdbsql.commands.syntax.control import AccessText, Release, RollbackTo, SetSavepoint, parse_control
 from exdbsql.commands.syntax.select_into import read_select_into
 from exdbsql.common.result import ColumnInfo, Parameters, Row, Shape
 from exdbsql.common.statement_arguments import check_text

@@ -2,6 +2,7 @@
 
 import re
 
+from exdbsql.commands.statement import Independent
 from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model.admissions import SAME_LOGINS, Admission
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -19,7 +20,7 @@ SET_RANK = "NODE RANK"
 
 
 @lazy_dataclass(frozen=True)
-class AlterCluster:
+class AlterCluster(Independent):
     """ALTER CLUSTER; `discard` goes with ATTACH and JOIN, `node` and `rank` with changes of members."""
 
     action: str

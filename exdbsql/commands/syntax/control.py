@@ -33,33 +33,14 @@ from functools import partial
 from itertools import islice
 from typing import Any
 
-from exdbsql.commands.no_effect import (
-    NoEffect,
-    read_analyze,
-    read_reindex,
-    read_vacuum,
-)
-from exdbsql.commands.syntax.cluster_syntax import AlterCluster, read_alter_cluster
-from exdbsql.commands.syntax.copy_syntax import Copy, read_copy
-from exdbsql.commands.syntax.cursor_syntax import Close, Declare, Fetch, read_close, read_declare, read_fetch, read_move
-from exdbsql.commands.syntax.exchange_syntax import (
-    Evict,
-    Exchange,
-    Quarantine,
-    read_evict,
-    read_exchange,
-    read_quarantine,
-)
-from exdbsql.commands.syntax.materialized_view_syntax import Materialize, read_create_materialized, read_refresh
-from exdbsql.commands.syntax.prepared_syntax import (
-    Deallocate,
-    Execute,
-    Prepare,
-    read_deallocate,
-    read_execute,
-    read_explain_execute,
-    read_prepare,
-)
+from exdbsql.commands.no_effect import read_analyze, read_reindex, read_vacuum
+from exdbsql.commands.statement import Control, Independent, TransactionControl
+from exdbsql.commands.syntax.cluster_syntax import read_alter_cluster
+from exdbsql.commands.syntax.copy_syntax import read_copy
+from exdbsql.commands.syntax.cursor_syntax import read_close, read_declare, read_fetch, read_move
+from exdbsql.commands.syntax.exchange_syntax import read_evict, read_exchange, read_quarantine
+from exdbsql.commands.syntax.materialized_view_syntax import read_create_materialized, read_refresh
+from exdbsql.commands.syntax.prepared_syntax import read_deallocate, read_execute, read_explain_execute, read_prepare
 from exdbsql.common.result import Parameters
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.ddl.access import LOOKAHEAD, is_access_statement, read_oid
@@ -82,7 +63,7 @@ from exdbsql.schema.types.utility_reader import UtilityReader
 
 
 @lazy_dataclass(frozen=True)
-class CommentOnLargeObject:
+class CommentOnLargeObject(Control):
     """``COMMENT ON LARGE OBJECT``, which changes a row."""
 
     oid: int
@@ -90,7 +71,7 @@ class CommentOnLargeObject:
 
 
 @lazy_dataclass(frozen=True)
-class AccessText:
+class AccessText(Control):
     """An unparsed statement on roles, owners or privileges. Its meaning depends on the session's roles."""
 
     text: str = field(repr=False)
@@ -106,7 +87,7 @@ class Modes:
 
 
 @lazy_dataclass(frozen=True)
-class Begin:
+class Begin(TransactionControl):
     """BEGIN, START TRANSACTION."""
 
     modes: Modes
@@ -114,42 +95,42 @@ class Begin:
 
 
 @lazy_dataclass(frozen=True)
-class Commit:
+class Commit(TransactionControl):
     """COMMIT, END; with `chain`, another transaction with the same modes begins at once."""
 
     chain: bool = False
 
 
 @lazy_dataclass(frozen=True)
-class Rollback:
+class Rollback(TransactionControl):
     """ROLLBACK, ABORT; `chain` as for :class:`Commit`."""
 
     chain: bool = False
 
 
 @lazy_dataclass(frozen=True)
-class SetSavepoint:
+class SetSavepoint(TransactionControl):
     """SAVEPOINT."""
 
     name: str
 
 
 @lazy_dataclass(frozen=True)
-class RollbackTo:
+class RollbackTo(TransactionControl):
     """ROLLBACK TO SAVEPOINT."""
 
     name: str
 
 
 @lazy_dataclass(frozen=True)
-class Release:
+class Release(TransactionControl):
     """RELEASE SAVEPOINT."""
 
     name: str
 
 
 @lazy_dataclass(frozen=True)
-class SetModes:
+class SetModes(Independent):
     """SET TRANSACTION, or the session's default for later ones."""
 
     modes: Modes
@@ -157,14 +138,14 @@ class SetModes:
 
 
 @lazy_dataclass(frozen=True)
-class SetSnapshot:
+class SetSnapshot(Control):
     """SET TRANSACTION SNAPSHOT."""
 
     identifier: str
 
 
 @lazy_dataclass(frozen=True)
-class SetVariable:
+class SetVariable(Control):
     """SET name TO value; a value of None is DEFAULT. `local`: until the end of the transaction. Name "all": RESET ALL."""
 
     name: str
@@ -175,14 +156,14 @@ class SetVariable:
 
 
 @lazy_dataclass(frozen=True)
-class Discard:
+class Discard(Independent):
     """DISCARD: "all", "plans", "sequences" or "temp"."""
 
     what: str
 
 
 @lazy_dataclass(frozen=True)
-class SetConstraints:
+class SetConstraints(Control):
     """SET CONSTRAINTS; `names` of None means ALL."""
 
     names: tuple[str, ...] | None
@@ -191,7 +172,7 @@ class SetConstraints:
 
 
 @lazy_dataclass(frozen=True)
-class Truncate:
+class Truncate(Control):
     """TRUNCATE, with its RESTART IDENTITY and CASCADE options. `only` tells which tables have ONLY."""
 
     tables: tuple[str, ...]
@@ -202,7 +183,7 @@ class Truncate:
 
 
 @lazy_dataclass(frozen=True)
-class CreateTableAs:
+class CreateTableAs(Control):
     """CREATE TABLE AS.
 
     Attributes:
@@ -233,7 +214,7 @@ class CreateTableAs:
 
 
 @lazy_dataclass(frozen=True)
-class Show:
+class Show(Control):
     """SHOW; the words in lower case, quoted names as they are. `position` is the first word's in `text`."""
 
     words: tuple[str, ...]
@@ -242,7 +223,7 @@ class Show:
 
 
 @lazy_dataclass(frozen=True)
-class LockTables:
+class LockTables(Control):
     """LOCK TABLE. Each table has its name and the text that spells it. `only` tells which have ONLY."""
 
     tables: tuple[tuple[str, str], ...]
@@ -253,7 +234,7 @@ class LockTables:
 
 
 @lazy_dataclass(frozen=True)
-class Listen:
+class Listen(Control):
     """LISTEN or UNLISTEN. An empty channel means all."""
 
     channel: str
@@ -261,7 +242,7 @@ class Listen:
 
 
 @lazy_dataclass(frozen=True)
-class Notify:
+class Notify(Control):
     """NOTIFY."""
 
     channel: str
@@ -269,53 +250,15 @@ class Notify:
 
 
 @lazy_dataclass(frozen=True)
-class InvalidateConstraints:
+class InvalidateConstraints(Control):
     """``UPDATE pg_constraint SET convalidated = false``. `query` selects the OIDs of the constraints."""
 
     query: str
 
 
 @lazy_dataclass(frozen=True)
-class Checkpoint:
+class Checkpoint(Control):
     """CHECKPOINT."""
-
-
-Control = (
-    Begin
-    | Checkpoint
-    | Commit
-    | Rollback
-    | SetSavepoint
-    | RollbackTo
-    | Release
-    | CreateTableAs
-    | Materialize
-    | SetConstraints
-    | InvalidateConstraints
-    | Truncate
-    | LockTables
-    | Listen
-    | Notify
-    | Copy
-    | Prepare
-    | Execute
-    | Deallocate
-    | SetModes
-    | SetSnapshot
-    | SetVariable
-    | Discard
-    | Declare
-    | Fetch
-    | Close
-    | Show
-    | Exchange
-    | Evict
-    | Quarantine
-    | AlterCluster
-    | NoEffect
-    | AccessText
-    | CommentOnLargeObject
-)
 
 
 def _comment(reader: UtilityReader) -> Control | None:

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final
 
+from exdbsql.commands.statement import Control
 from exdbsql.commands.syntax.copy_options import BINARY, CSV, EVERY, TEXT, CopyOptions, options_of
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -21,7 +22,7 @@ from exdbsql.schema.types.utility_reader import REPEATED_OPTION, UtilityReader
 
 
 @lazy_dataclass(frozen=True)
-class Copy:
+class Copy(Control):
     """One COPY.
 
     Attributes:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Final
 
+from exdbsql.commands.statement import Control, Independent
 from exdbsql.common.result import Parameters
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ProgrammingError
@@ -16,7 +17,7 @@ ALL: Final = 2**62
 
 
 @lazy_dataclass(frozen=True)
-class Declare:
+class Declare(Control):
     """DECLARE name CURSOR FOR query. `text` is the whole statement. `scroll` is None without that option."""
 
     name: str
@@ -29,7 +30,7 @@ class Declare:
 
 
 @lazy_dataclass(frozen=True)
-class Fetch:
+class Fetch(Control):
     """FETCH, or MOVE where `rows` is False.
 
     Attributes:
@@ -43,7 +44,7 @@ class Fetch:
 
 
 @lazy_dataclass(frozen=True)
-class Close:
+class Close(Independent):
     """CLOSE name; None is ALL."""
 
     name: str | None

@@ -13,6 +13,7 @@ could be read as belonging to all, so it needs parentheses there, unless every t
 from dataclasses import field
 from typing import Any
 
+from exdbsql.commands.statement import Control
 from exdbsql.engine.query.filters.constants import with_parameters
 from exdbsql.engine.query.semantics.parameters import in_order
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -41,7 +42,7 @@ class Conditions:
 
 
 @lazy_dataclass(frozen=True)
-class Exchange:
+class Exchange(Control):
     """SCATTER (`push`) or GATHER; None means all. `keep` is "source" or "target", or None: refuse conflicts."""
 
     push: bool
@@ -53,7 +54,7 @@ class Exchange:
 
 
 @lazy_dataclass(frozen=True)
-class Evict:
+class Evict(Control):
     """EVICT."""
 
     tables: tuple[str, ...]
@@ -64,7 +65,7 @@ class Evict:
 
 
 @lazy_dataclass(frozen=True)
-class Quarantine:
+class Quarantine(Control):
     """QUARANTINE; None means all. `keep` is "discard", or that of an `Exchange` for a retry."""
 
     tables: tuple[str, ...] | None

@@ -1,5 +1,6 @@
 """Parses the statements that run the query of a materialized view."""
 
+from exdbsql.commands.statement import Control
 from exdbsql.schema.ddl.materialized_views import read_query, read_with_data
 from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists
 from exdbsql.schema.ddl.storage import accept_tablespace, accept_view_parameters
@@ -9,7 +10,7 @@ from exdbsql.schema.types.utility_reader import UtilityReader
 
 
 @lazy_dataclass(frozen=True)
-class Materialize:
+class Materialize(Control):
     """CREATE MATERIALIZED VIEW if there is a `query`, otherwise REFRESH MATERIALIZED VIEW."""
 
     name: tuple[str, ...]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import field, replace
 from time import time
 
+from exdbsql.commands.statement import Control, Independent
 from exdbsql.engine.query.parser.explain_options import read_explain
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.reader import END
@@ -13,7 +14,7 @@ from exdbsql.schema.types.utility_reader import UtilityReader
 
 
 @lazy_dataclass(frozen=True)
-class Prepare:
+class Prepare(Control):
     """PREPARE name (types) AS text.
 
     Attributes:
@@ -41,7 +42,7 @@ class Prepare:
 
 
 @lazy_dataclass(frozen=True)
-class Execute:
+class Execute(Control):
     """EXECUTE name (expressions). `explain` is the text of a preceding EXPLAIN with its options."""
 
     name: str
@@ -50,7 +51,7 @@ class Execute:
 
 
 @lazy_dataclass(frozen=True)
-class Deallocate:
+class Deallocate(Independent):
     """DEALLOCATE name; None is ALL."""
 
     name: str | None

@@ -2,7 +2,8 @@
 
 from dataclasses import replace
 
-from exdbsql.commands.syntax.control import Control, CreateTableAs, LockTables, SetConstraints, Truncate
+from exdbsql.commands.statement import Control
+from exdbsql.commands.syntax.control import CreateTableAs, LockTables, SetConstraints, Truncate
 from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, temporary_name

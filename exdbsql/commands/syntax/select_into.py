@@ -1,6 +1,7 @@
 """Reads ``SELECT ... INTO name`` as the CREATE TABLE AS that it stands for."""
 
-from exdbsql.commands.syntax.control import Control, parse_control
+from exdbsql.commands.statement import Control
+from exdbsql.commands.syntax.control import parse_control
 from exdbsql.schema.errors import Error
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_statement

@@ -7,18 +7,9 @@ from typing import Any, Protocol, cast
 
 from exdbsql.commands.no_effect import NoEffect
 from exdbsql.commands.planning.statement_cache import DdlText, DefinitionsChanged
+from exdbsql.commands.statement import Control, TransactionControl
 from exdbsql.commands.syntax.cluster_syntax import AlterCluster
-from exdbsql.commands.syntax.control import (
-    Control,
-    CreateTableAs,
-    Discard,
-    Listen,
-    Modes,
-    Notify,
-    SetModes,
-    Show,
-    Truncate,
-)
+from exdbsql.commands.syntax.control import CreateTableAs, Discard, Listen, Modes, Notify, SetModes, Show, Truncate
 from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.commands.syntax.cursor_syntax import Close, Declare, Fetch
 from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange, Quarantine
@@ -44,7 +35,6 @@ from exdbsql.session.routines.call_stack import CallStack
 from exdbsql.session.routines.context import RoutineSession
 from exdbsql.session.routines.statements import NestedPlan
 from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard
-from exdbsql.session.utilities import TRANSACTION_CONTROL
 
 
 @lru_cache(maxsize=64)
@@ -88,7 +78,7 @@ class NestedUtility:
         self.sql, self.shape = sql, Shape(self.tag)
         self._host, self._control, self._query = host, control, query
         self._may_begin = not is_dynamic and first_keywords(sql, 2) == ("SET", "TRANSACTION")
-        if isinstance(control, TRANSACTION_CONTROL):
+        if isinstance(control, TransactionControl):
             raise NotSupportedError(
                 "EXECUTE of transaction commands is not implemented"
                 if is_dynamic

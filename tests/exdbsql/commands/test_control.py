@@ -3,10 +3,10 @@
 import pytest
 
 import exdbsql
+from exdbsql.commands.statement import Control
 from exdbsql.commands.syntax.control import (
     Begin,
     Commit,
-    Control,
     Modes,
     Release,
     Rollback,
