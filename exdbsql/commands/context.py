@@ -108,10 +108,6 @@ class CommandCoordination(Protocol):
 
     waits: bool
 
-    @property
-    def database(self) -> CommandDatabase:
-        """The database of the session."""
-
     def run_ddl(self, transaction: Transaction, work: Callable[[], object], command: str = "") -> None:
         """Run the row work of a transaction's DDL. A cancellation or `statement_timeout` may interrupt it."""
 
@@ -160,6 +156,10 @@ class CommandSession(Protocol):
     skipped_roles: set[str]
     may_use_files: bool
     history_bytes: int | None
+
+    @property
+    def database(self) -> CommandDatabase:
+        """The database of the session."""
 
     @property
     def block(self) -> CommandBlock:

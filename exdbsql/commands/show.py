@@ -24,7 +24,7 @@ from exdbsql.cluster.core.health_states import STALLED
 from exdbsql.cluster.information import ExchangeReport, MemberInfo, QuorumReport
 from exdbsql.commands.cluster_calls import ClusterSession, NodeCalls, SessionWait
 from exdbsql.commands.configuration.setting_definitions import OF_TRANSACTION, shown_name
-from exdbsql.commands.context import CommandDatabase, CommandSession
+from exdbsql.commands.context import CommandSession
 from exdbsql.commands.syntax.control import Show
 from exdbsql.common.result import Answer, ColumnInfo, Row, Shape
 from exdbsql.schema import sqlstate as states
@@ -56,7 +56,7 @@ def _answer(shape: Shape, rows: Sequence[Row]) -> Answer:
     return shape, list(rows), len(rows), None
 
 
-def show(database: CommandDatabase, session: ClusterSession, statement: Show) -> Answer:
+def show(session: ClusterSession, statement: Show) -> Answer:
     """The rows of a SHOW statement.
 
     Raises:
@@ -64,17 +64,17 @@ def show(database: CommandDatabase, session: ClusterSession, statement: Show) ->
         ProgrammingError: no such table, setting or thing to show.
     """
     try:
-        return _show(database, session, statement)
+        return _show(session, statement)
     except Error as error:
         if error.position is None:
             error.position, error.statement = statement.position, statement.text
         raise
 
 
-def _show(database: CommandDatabase, session: ClusterSession, statement: Show) -> Answer:
+def _show(session: ClusterSession, statement: Show) -> Answer:
     match statement.words:
         case ("tables",):
-            return _with_shown_names(session, _tables(database, session))
+            return _with_shown_names(session, _tables(session))
         case ("columns", "from" | "in", name):
             return _with_shown_names(session, _columns(_table(session, name)))
         case ("indexes" | "index",):
@@ -174,8 +174,8 @@ def _with_shown_names(session: CommandSession, answer: Answer) -> Answer:
     return _answer(shape, [tuple(map(shown, row, tables)) for row in rows])
 
 
-def _tables(database: CommandDatabase, session: CommandSession) -> Answer:
-    counts = database.engine.stats()["rows"]
+def _tables(session: CommandSession) -> Answer:
+    counts = session.engine.stats()["rows"]
     tables = sorted(_own_tables(session), key=lambda table: split_name(table.name))
     access, user = session.dictionary.access, session.settings.current_user
     hidden = [name for name in counts if not access.allows(user, ObjectKey("table", name), "SELECT")]

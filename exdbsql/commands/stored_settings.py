@@ -13,4 +13,4 @@ def check_stored_setting(session: CommandSession, name: str, value: str | None) 
         session.require_superuser(f"set {name}")
     Settings().set(name, value)
     if value is not None and name in server_settings():  # An older node would refuse the logins.
-        session.coordination.database.require_level(LEVEL_3_DDL, f"storing the setting {name}")
+        session.database.require_level(LEVEL_3_DDL, f"storing the setting {name}")

@@ -11,7 +11,7 @@ from typing import Final
 from exdbsql.commands.cluster_calls import ClusterSession
 from exdbsql.commands.cluster_statements import alter_cluster
 from exdbsql.commands.configuration.setting_definitions import OF_TRANSACTION
-from exdbsql.commands.context import CommandDatabase, CommandSession
+from exdbsql.commands.context import CommandSession
 from exdbsql.commands.copy.copy_in import CopyingSession
 from exdbsql.commands.copy.running import run_copy
 from exdbsql.commands.declared_cursors import run_cursor
@@ -82,7 +82,7 @@ _ENCODING_IGNORED: Final = Notice(
 )
 
 
-def run_utility(session: CopyingSession, database: CommandDatabase, statement: Control | DdlText) -> Answer:
+def run_utility(session: CopyingSession, statement: Control | DdlText) -> Answer:
     """Carry out one of them; the session has checked that its transaction has not failed.
 
     Raises:
@@ -116,17 +116,17 @@ def run_utility(session: CopyingSession, database: CommandDatabase, statement: C
             return _set_constraints(session, names, deferred)
         case CreateTableAs():
             block.check_writable("CREATE TABLE AS")
-            return _create_table_as(session, database, statement)
+            return _create_table_as(session, statement)
         case Materialize():
-            database.require_quorum()
+            session.database.require_quorum()
             tag, count = materialize(session, statement)
             return Shape(tag), None, count, None
         case Truncate():
             block.check_writable("TRUNCATE")
-            truncate(session, database, statement)
+            truncate(session, statement)
             return _done("TRUNCATE TABLE")
         case InvalidateConstraints():
-            return Shape("UPDATE"), None, invalidate_constraints(session, database, statement), None
+            return Shape("UPDATE"), None, invalidate_constraints(session, statement), None
         case LockTables():
             lock_tables(session, statement)
             return _done("LOCK TABLE")
@@ -143,7 +143,7 @@ def run_utility(session: CopyingSession, database: CommandDatabase, statement: C
         case Declare() | Fetch() | Close():
             return run_cursor(session, statement)
         case Show():
-            return show(database, session, statement)
+            return show(session, statement)
         case Exchange():
             return _exchange(session, statement)
         case Evict(tables, nodes, where, parameters, cascade):
@@ -163,19 +163,19 @@ def run_utility(session: CopyingSession, database: CommandDatabase, statement: C
             return _done(statement.tag)
         case Checkpoint():
             session.require_superuser("do CHECKPOINT", "pg_checkpoint")
-            if database.storage is not None:
-                session.run_cancellable(database.storage.request_checkpoint)
+            if session.database.storage is not None:
+                session.run_cancellable(session.database.storage.request_checkpoint)
             return _done("CHECKPOINT")
         case CommentOnLargeObject(oid, text):
             large_objects.set_comment(session, oid, text)
             return _done("COMMENT")
         case AccessText():
-            return _change_access(session, database, statement)
+            return _change_access(session, statement)
         case DdlText():
             block.check_writable(statement.tag)
             session.coordination.verify()
             before = session.dictionary
-            execute_ddl(session, database, statement)
+            execute_ddl(session, statement)
             for notice in skip_notices(statement.statement, before, session.dictionary):
                 session.notice(notice)
             return _done(statement.tag)
@@ -193,16 +193,16 @@ def _listen_or_notify(session: CommandSession, statement: Listen | Notify) -> An
     return _done("NOTIFY" if isinstance(statement, Notify) else "LISTEN" if statement.listens else "UNLISTEN")
 
 
-def _change_access(session: CommandSession, database: CommandDatabase, statement: AccessText) -> Answer:
-    change = parse_access(session, database, statement)
+def _change_access(session: CommandSession, statement: AccessText) -> Answer:
+    change = parse_access(session, statement)
     session.block.check_writable(change.tag)
     action = change.action
     if isinstance(action, ConfigureRole) and action.setting is not None:
         check_stored_setting(session, action.setting, action.value)
     if large_objects.change_privileges(session, change):
         return _done(change.tag)
-    if has_effect(session, database, change):
-        execute_ddl(session, database, DdlText(redact(statement.text), change))
+    if has_effect(session, change):
+        execute_ddl(session, DdlText(redact(statement.text), change))
     else:
         large_objects.follow_owners(session, change)
     return _done(change.tag)
@@ -274,7 +274,7 @@ def _set_modes(session: CommandSession, modes: Modes, for_session: bool) -> Answ
     return _done("SET")
 
 
-def _create_table_as(session: CommandSession, database: CommandDatabase, statement: CreateTableAs) -> Answer:
+def _create_table_as(session: CommandSession, statement: CreateTableAs) -> Answer:
     names = session.names
     is_temporary = statement.on_commit is not None
     if statement.if_not_exists and names.is_relation(statement.name):
@@ -283,7 +283,7 @@ def _create_table_as(session: CommandSession, database: CommandDatabase, stateme
         )
         return _done("CREATE TABLE AS")
     if not is_temporary:
-        database.require_quorum()
+        session.database.require_quorum()
     session.require_create(temporary=is_temporary)
     if first_keywords(statement.query, 1) == ("EXECUTE",):
         text, values = executed_query(session, statement.query)

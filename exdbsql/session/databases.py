@@ -27,9 +27,7 @@ def chosen_database(owner: SessionOwner, name: str | None) -> str:
     raise OperationalError(f'database "{name}" does not exist', sqlstate=states.INVALID_CATALOG_NAME, hint=hint)
 
 
-def check_database_statement(
-    owner: SessionOwner, session: CommandSession, statement: CreateDatabase | AlterDatabase | DropDatabase
-) -> bool:
+def check_database_statement(session: CommandSession, statement: CreateDatabase | AlterDatabase | DropDatabase) -> bool:
     """Raise unless the session can run the statement now. Return whether it needs a database without sessions."""
     if isinstance(statement, AlterDatabase):
         if statement.setting in ("role", "session_authorization"):
@@ -50,7 +48,7 @@ def check_database_statement(
         verb = "drop" if isinstance(statement, DropDatabase) else "rename"
         raise OperationalError(f"cannot {verb} the currently open database", sqlstate=states.OBJECT_IN_USE)
     session.permanent_dictionary.with_ddl(statement)  # checks the privileges before any session is ended
-    owner.require_quorum()
+    session.database.require_quorum()
     return True
 
 

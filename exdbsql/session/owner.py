@@ -47,6 +47,3 @@ class SessionOwner(CommandDatabase, Protocol):
 
     def commit(self, transaction: Transaction, sync: bool = True, sent: Sent | None = None) -> None:
         """Commit locally or through the replicated log."""
-
-    def rehearse(self, transaction: Transaction) -> None:
-        """Build the tables and indexes of a transaction's DDL on all nodes, ahead of its commit."""

@@ -142,7 +142,7 @@ class Session:
         )
         committer = Committer(self.settings, block, locks, guard, timer, self.consistency)
         self.check_held = self.settings.check_growth = HeldState(database.engine, block, self.prepared).check_growth
-        utilities = Utilities(self, database, block, guard, timer, committer, self.check_held)
+        utilities = Utilities(self, block, guard, timer, committer, self.check_held)
         pipeline = self.pipeline = Pipeline(block, locks, guard, timer, self.consistency, plans, committer, utilities)
         self.streams, self.open_query = pipeline.streams, pipeline.open_query
         self.history_bytes: int | None = None
@@ -198,6 +198,11 @@ class Session:
     def open_sibling(self, database: str) -> SessionInterface:
         """Open a superuser's session in another database of the same embedded engine."""
         return self._database.open_session(database)
+
+    @property
+    def database(self) -> SessionRegistry:
+        """The open database that the session belongs to."""
+        return self._database
 
     @property
     def database_name(self) -> str:
@@ -400,7 +405,7 @@ class Session:
 
     def check_database_statement(self, statement: CreateDatabase | AlterDatabase | DropDatabase) -> None:
         """Raise an error if this session cannot run the statement now. FORCE ends the sessions in the database."""
-        if not check_database_statement(self._database, self, statement):
+        if not check_database_statement(self, statement):
             return
         if isinstance(statement, DropDatabase) and statement.force:
             others = self._database.sessions_in(statement.name)

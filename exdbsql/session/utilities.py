@@ -30,7 +30,6 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.session.commits import Committer
-from exdbsql.session.owner import SessionOwner
 from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard, as_error
 from exdbsql.session.transactions.transaction_block import TransactionBlock
@@ -61,7 +60,6 @@ class Utilities:
     def __init__(
         self,
         session: CopyingSession,
-        database: SessionOwner,
         block: TransactionBlock,
         guard: ConcurrencyGuard,
         timer: StatementTimer,
@@ -69,8 +67,8 @@ class Utilities:
         check_held: Callable[[int], None],
     ) -> None:
         self.controls: dict[str, Callable[[str], Answer]] = {}
-        self._session, self._database, self._block, self._guard, self._timer = session, database, block, guard, timer
-        self._commit, self._check_held, self._engine = committer.commit, check_held, database.engine
+        self._session, self._block, self._guard, self._timer = session, block, guard, timer
+        self._commit, self._check_held, self._engine = committer.commit, check_held, session.engine
 
     def run(self, sql: str, statement: Control | DdlText, parameters: Parameters) -> Answer:
         """Run a parsed statement."""
@@ -156,8 +154,8 @@ class Utilities:
             ):
                 self._check_held(len(sql))
             if self._guard.date_style is not DEFAULT:
-                return self._guard.date_style.run(run_utility, self._session, self._database, statement)
-            return run_utility(self._session, self._database, statement)
+                return self._guard.date_style.run(run_utility, self._session, statement)
+            return run_utility(self._session, statement)
         except DefinitionsChanged:
             raise
         except BaseException as problem:

@@ -4,7 +4,7 @@ It is PostgreSQL's only way to make VALIDATE CONSTRAINT find the orphans that di
 DDL on the tables of the selected constraints.
 """
 
-from exdbsql.commands.context import CommandDatabase, CommandSession
+from exdbsql.commands.context import CommandSession
 from exdbsql.commands.syntax.control import InvalidateConstraints
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import NotSupportedError
@@ -13,7 +13,7 @@ from exdbsql.schema.model.ddl_actions import ValidateConstraint
 from exdbsql.schema.model.ddl_statements import AlterTable
 
 
-def invalidate_constraints(session: CommandSession, database: CommandDatabase, statement: InvalidateConstraints) -> int:
+def invalidate_constraints(session: CommandSession, statement: InvalidateConstraints) -> int:
     """Mark the selected foreign keys and checks NOT VALID, and return their number."""
     session.block.check_writable("UPDATE")
     session.require_superuser("update pg_constraint")
@@ -35,7 +35,7 @@ def invalidate_constraints(session: CommandSession, database: CommandDatabase, s
             transaction.rollback_to(mark)
             raise
 
-    database.require_quorum()
+    session.database.require_quorum()
     session.lock_tables({table_id: SHARE_UPDATE_EXCLUSIVE_LOCK for table_id in steps if table_id > 0})
     session.perform(alter)
     return len(selected)

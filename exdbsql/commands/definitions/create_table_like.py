@@ -3,7 +3,7 @@
 from dataclasses import replace
 from functools import partial
 
-from exdbsql.commands.context import CommandDatabase, CommandSession
+from exdbsql.commands.context import CommandSession
 from exdbsql.engine.query.bound.creation import with_bound_definitions
 from exdbsql.engine.query.bound.literals import with_iso_dates
 from exdbsql.engine.query.semantics.name_log import Author
@@ -24,13 +24,13 @@ from exdbsql.schema.types.sql_types import TEXT, SqlType
 from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
-def create_table_like(session: CommandSession, database: CommandDatabase, statement: CreateTableLike) -> None:
+def create_table_like(session: CommandSession, statement: CreateTableLike) -> None:
     """Create the table. It raises what CREATE TABLE raises, and 42501 unless the role may read each source."""
     table = statement.table
     session.require_create(temporary=table.is_temporary)
     if not table.is_temporary:
         session.check_roles()
-        database.require_quorum()
+        session.database.require_quorum()
     sources = {clause.source: _source(session, clause.source) for clause in statement.clauses}
     locks = {source.id: ACCESS_SHARE_LOCK for source in sources.values() if source.id > 0}
     if session.coordination.waits:

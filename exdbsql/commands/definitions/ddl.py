@@ -5,7 +5,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from exdbsql.commands.context import CommandDatabase, CommandSession
+from exdbsql.commands.context import CommandSession
 from exdbsql.commands.definitions.create_table_like import create_table_like
 from exdbsql.commands.definitions.large_objects import follow_ddl
 from exdbsql.commands.definitions.partition_bounds import with_constant_bound
@@ -44,15 +44,15 @@ from exdbsql.schema.model.published import published_as
 from exdbsql.schema.model.table import REPLICATED
 
 
-def execute_ddl(session: CommandSession, database: CommandDatabase, ddl: DdlText) -> None:
+def execute_ddl(session: CommandSession, ddl: DdlText) -> None:
     """Run a DDL statement. In autocommit it is a transaction like any other."""
     if isinstance(ddl.statement, SetSchema) and is_temporary_name(ddl.statement.name):
         raise NotSupportedError("cannot move objects into or out of temporary schemas")
     if isinstance(ddl.statement, CreateTableLike):
-        create_table_like(session, database, ddl.statement)
+        create_table_like(session, ddl.statement)
         return
     if parts := split_by_sort(ddl.statement):
-        _change_both_sorts(session, database, *parts)
+        _change_both_sorts(session, *parts)
         return
     ddl = with_session_settings(session, ddl)
     statement = replace(ddl.statement, role=session.settings.current_user)
@@ -60,12 +60,12 @@ def execute_ddl(session: CommandSession, database: CommandDatabase, ddl: DdlText
         statement = replace(statement, session_user=session.settings.session_user)
     session.check_roles()
     trimming = trimming_steps(session.dictionary, statement)
-    _execute(session, database, replace(ddl, statement=statement), trimming)
+    _execute(session, replace(ddl, statement=statement), trimming)
     for name in dict.fromkeys(bare_name(step.name) for step in trimming):
         session.notice(f'the affected bpchar columns of table "{name}" no longer keep trailing spaces')
 
 
-def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText, trimming: list[AlterTable]) -> None:
+def _execute(session: CommandSession, ddl: DdlText, trimming: list[AlterTable]) -> None:
     statement, text = ddl.statement, ddl.text
     if for_temporary(statement, session.permanent_dictionary) is not None:  # It needs no quorum and no log.
         if ddl.tag.startswith("CREATE"):
@@ -79,10 +79,10 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText, t
         elif not isinstance(statement, NamespaceStatement):
             for step in (statement, *trimming):
                 authorize_ddl(session.dictionary, step)  # before any row is read, locked or logged
-    database.require_quorum()
+    session.database.require_quorum()
     is_alone = session.block.autocommitting
     if is_alone and session.settings.get("read_consistency") == "local":
-        database.catch_up()  # the statement must see the definitions that other nodes have committed
+        session.database.catch_up()  # the statement must see the definitions that other nodes have committed
     statement = with_constant_bound(session, _for_feature_level(session, statement))
     if session.coordination.waits:
         for one in (*trimming, statement):
@@ -90,7 +90,7 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText, t
         if is_concurrent(statement):
             _await_writers(session, statement)
     check_code(session, statement, text)
-    work = partial(_execute_alone, database, statement) if is_alone else partial(_execute_in_block, statement)
+    work = partial(_execute_alone, session, statement) if is_alone else partial(_execute_in_block, statement)
     session.perform(partial(_cancellably, session, work))
     if isinstance(statement, AlterPublication) and session.engine.in_cluster:
         _warn_of_node_local_tables(session, statement.name)
@@ -129,13 +129,13 @@ def _execute_in_block(statement: DdlStatement, transaction: Transaction) -> None
     follow_ddl(transaction, statement, before)
 
 
-def _execute_alone(database: CommandDatabase, statement: DdlStatement, transaction: Transaction) -> None:
+def _execute_alone(session: CommandSession, statement: DdlStatement, transaction: Transaction) -> None:
     """Nothing depends on the snapshot yet, so the statement takes a new one if its table has just been altered."""
     before = transaction.below
     while True:
         try:
             transaction.execute_ddl(statement)
-            database.rehearse(transaction)  # here it counts towards the statement's timeout
+            session.database.rehearse(transaction)  # here it counts towards the statement's timeout
             break
         except ConflictError:
             snapshot = transaction.snapshot
@@ -145,14 +145,12 @@ def _execute_alone(database: CommandDatabase, statement: DdlStatement, transacti
     follow_ddl(transaction, statement, before)
 
 
-def _change_both_sorts(
-    session: CommandSession, database: CommandDatabase, temporary: DdlStatement, permanent: DdlStatement
-) -> None:
+def _change_both_sorts(session: CommandSession, temporary: DdlStatement, permanent: DdlStatement) -> None:
     """Change temporary and permanent relations as one statement."""
     session.check_roles()
     statement = replace(permanent, role=session.settings.current_user)
     authorize_ddl(session.dictionary, statement)
-    database.require_quorum()
+    session.database.require_quorum()
     session.lock_tables(*_locks_of(session, statement))
 
     def change(transaction: Transaction) -> None:

@@ -92,7 +92,7 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
     (made,) = parse_ddl(resolved_ddl(view, session.names)[0], session.dictionary.all_types)
     style = date_style.current.get()
     # REFRESH reads the constants in its own zone, so they need an offset even in UTC.
-    author = Author(session.names, session.coordination.database.statements.user_functions)
+    author = Author(session.names, session.database.statements.user_functions)
     bind = partial(with_bound_definitions, made, author, keeps_strings=in_startup_schema())  # as in release 0.3.0
     made = replace(style, zone=style.zone or UTC).run(bind)
     assert isinstance(made, CreateView)

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from exdbsql.cluster.features import LEVEL_3_DDL
-from exdbsql.commands.context import CommandDatabase, CommandSession
+from exdbsql.commands.context import CommandSession
 from exdbsql.commands.syntax.control import AccessText
 from exdbsql.engine.ddl.temporary import for_temporary, split_by_sort
 from exdbsql.schema.changes.privilege_changes import change_access
@@ -52,7 +52,7 @@ def hiding_passwords() -> Iterator[None]:
         raise
 
 
-def parse_access(session: CommandSession, database: CommandDatabase, statement: AccessText) -> AccessChange:
+def parse_access(session: CommandSession, statement: AccessText) -> AccessChange:
     """Parse a statement with the names and roles of a session."""
     text = statement.text
     with hiding_passwords():
@@ -65,8 +65,10 @@ def parse_access(session: CommandSession, database: CommandDatabase, statement: 
         )
         change = at_time(None if in_startup_schema() else datetime.now(UTC), parser.statement)  # for VALID UNTIL
         reader.expect_end()
-    if database.replication is not None and not (session.engine.has_level_4() or _is_temporary(session, change)):
-        database.replication.read_mark()  # A node that is joining or lagging does not know the level yet.
+    if session.database.replication is not None and not (
+        session.engine.has_level_4() or _is_temporary(session, change)
+    ):
+        session.database.replication.read_mark()  # A node that is joining or lagging does not know the level yet.
     # Earlier releases skip what needs level 4, so a script that has it must neither fail nor activate that level.
     return replace(change, is_basic=not (session.engine.has_level_4() or _revokes(change.action)))
 
@@ -75,12 +77,12 @@ def _is_temporary(session: CommandSession, change: AccessChange) -> bool:
     return not split_by_sort(change) and for_temporary(change, session.permanent_dictionary) is not None
 
 
-def has_effect(session: CommandSession, database: CommandDatabase, change: AccessChange) -> bool:
+def has_effect(session: CommandSession, change: AccessChange) -> bool:
     """Check a statement and send its notices. One without effect is not logged, so it needs no feature level."""
     action = change.action
     if isinstance(action, (GrantPrivileges, SetOwner)):
         for name in (action.name,) if isinstance(action, SetOwner) else action.names or ():
-            is_known = name in session.dictionary.databases or database.name in (name, STARTUP_DATABASE)
+            is_known = name in session.dictionary.databases or session.database.name in (name, STARTUP_DATABASE)
             if action.kind == "database" and not is_known:
                 if _revokes(action) and not _loads_dump(session) and name not in ("postgres", "template1"):
                     raise ProgrammingError(f'database "{name}" does not exist', sqlstate=INVALID_CATALOG_NAME)
@@ -88,14 +90,14 @@ def has_effect(session: CommandSession, database: CommandDatabase, change: Acces
                 return False
     is_mixed = bool(split_by_sort(change))
     is_temporary = _is_temporary(session, change)
-    if database.replication is not None and not is_temporary:
-        database.replication.read_mark()  # a REVOKE must see the GRANT that another node has committed
+    if session.database.replication is not None and not is_temporary:
+        session.database.replication.read_mark()  # a REVOKE must see the GRANT that another node has committed
     before = session.dictionary if is_temporary or is_mixed else session.permanent_dictionary
     after, notices = change_access(before, change)
     report_change(session, action, before.access, notices)
     if isinstance(action, GrantPrivileges) and action.kind == "language" and after is not before:
         try:
-            database.require_level(LEVEL_3_DDL, "a privilege on a language")
+            session.database.require_level(LEVEL_3_DDL, "a privilege on a language")
         except NotSupportedError:
             _notice(session, "WARNING: privileges on languages need all nodes to be upgraded, skipping")
             return False

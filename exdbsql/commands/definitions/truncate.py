@@ -6,7 +6,7 @@ individually. Referencing tables must be listed too, or included by CASCADE.
 
 from functools import partial
 
-from exdbsql.commands.context import CommandDatabase, CommandSession
+from exdbsql.commands.context import CommandSession
 from exdbsql.commands.syntax.control import Truncate
 from exdbsql.engine.ddl.truncation import delete_each_row, replace_by_empty, replaceable
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -26,7 +26,7 @@ from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE, WRONG_OBJECT_TYPE
 
 
-def truncate(session: CommandSession, database: CommandDatabase, statement: Truncate) -> None:
+def truncate(session: CommandSession, statement: Truncate) -> None:
     """Delete all rows of the tables.
 
     Raises:
@@ -54,7 +54,7 @@ def truncate(session: CommandSession, database: CommandDatabase, statement: Trun
             session.require_privilege(store.definition, "TRUNCATE")
     is_replicated = any(store.kind is TableKind.REPLICATED for store in stores)
     if is_replicated and session.coordination.waits:
-        database.require_quorum()
+        session.database.require_quorum()
     locked = [store.definition.id for store in stores]
     if statement.restart:
         locked += [one.id for store in stores for one in session.dictionary.sequences_of(store.name)]

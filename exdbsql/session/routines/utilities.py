@@ -30,7 +30,6 @@ from exdbsql.schema.model.ddl_statements import CreateDatabase, DropDatabase
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.types.sql_types import TEXT
 from exdbsql.schema.values import record
-from exdbsql.session.owner import SessionOwner
 from exdbsql.session.routines.call_stack import CallStack
 from exdbsql.session.routines.context import RoutineSession
 from exdbsql.session.routines.statements import NestedPlan
@@ -46,7 +45,6 @@ def record_of(shape: Shape) -> record.Shape:
 
 class _Host(Protocol):
     session: RoutineSession
-    database: SessionOwner
     guard: ConcurrencyGuard
     stack: CallStack
 
@@ -144,7 +142,7 @@ class NestedUtility:
         active = {name: session.tables.get(name) for name in host.stack.active_tables()}
         if isinstance(statement, Truncate):
             _refuse_in_use(self.tag, [name for name in statement.tables if name in active])
-        answer = run_utility(session, host.database, statement)
+        answer = run_utility(session, statement)
         _refuse_in_use(answer[0].kind, [name for name in active if session.tables.get(name) is not active[name]])
         return answer
 
