@@ -16,12 +16,9 @@
 
 from exdbsql.commands.cluster_calls import ClusterSession
 from exdbsql.commands.syntax.cluster_syntax import AlterCluster
-from exdbsql.common.result import Answer, Shape
-
-_SHAPE = Shape("ALTER CLUSTER")
 
 
-def alter_cluster(session: ClusterSession, statement: AlterCluster) -> Answer:
+def alter_cluster(session: ClusterSession, statement: AlterCluster) -> None:
     """Carry it out; what is to be said goes into the session's notices.
 
     Raises:
@@ -50,4 +47,3 @@ def alter_cluster(session: ClusterSession, statement: AlterCluster) -> Answer:
             calls.set_rank(statement.node, statement.rank)
         case _:
             session.notice(f"WARNING: {calls.force_recovery()}")
-    return _SHAPE, None, 0, None

@@ -6,6 +6,7 @@ undo them.
 """
 
 from dataclasses import replace
+from functools import cache
 from typing import Final
 
 from exdbsql.commands.cluster_calls import ClusterSession
@@ -90,10 +91,8 @@ def run_utility(session: CopyingSession, statement: Control | DdlText) -> Answer
     """
     block = session.block
     match statement:
-        case Commit(chain):
-            return _commit(session, chain)
-        case Rollback(chain):
-            return _rollback(session, chain)
+        case Commit() | Rollback():
+            return _end_transaction(session, statement)
         case Begin(modes, tag):
             return _begin(session, modes, tag)
         case SetSavepoint(name):
@@ -153,7 +152,8 @@ def run_utility(session: CopyingSession, statement: Control | DdlText) -> Answer
                 session.cluster.resolve_quarantined(chosen, senders, keep, where.texts(parameters))
             )
         case AlterCluster():
-            return alter_cluster(session, statement)
+            alter_cluster(session, statement)
+            return _done("ALTER CLUSTER")
         case NoEffect():
             session.check_roles()
             for warning in statement.check(session.names):
@@ -217,30 +217,22 @@ def _begin(session: CommandSession, modes: Modes, tag: str) -> Answer:
     return _done(tag)
 
 
-def _commit(session: CommandSession, chain: bool) -> Answer:
-    block = session.block
-    modes = _modes_to_chain(session, "COMMIT") if chain else None
+def _end_transaction(session: CommandSession, statement: Commit | Rollback) -> Answer:
+    block, tag = session.block, "COMMIT" if isinstance(statement, Commit) else "ROLLBACK"
+    modes = _modes_to_chain(session, tag) if statement.chain else None
     if block.autocommitting:
         session.notice(NO_TRANSACTION)
-    has_failed = block.failed
-    if has_failed:
+    if tag == "ROLLBACK":
+        block.rollback()
+    elif block.failed:
         block.rollback()
         session.notice(_ROLLED_BACK)
+        tag = "ROLLBACK"
     else:
         session.commit()
     if modes is not None:
         block.begin(modes)
-    return _done("ROLLBACK" if has_failed else "COMMIT")
-
-
-def _rollback(session: CommandSession, chain: bool) -> Answer:
-    modes = _modes_to_chain(session, "ROLLBACK") if chain else None
-    if session.block.autocommitting:
-        session.notice(NO_TRANSACTION)
-    session.block.rollback()
-    if modes is not None:
-        session.block.begin(modes)
-    return _done("ROLLBACK")
+    return _done(tag)
 
 
 def _warn_of_no_block(session: CommandSession, what: str) -> None:
@@ -379,12 +371,6 @@ def _exchange(session: ClusterSession, exchange: Exchange) -> Answer:
     return exchange_answer(kind, call(exchange.tables, exchange.nodes, exchange.keep or "error", where))
 
 
-_SHAPES: Final = {
-    kind: Shape(kind)
-    for kind in (*("BEGIN", "START TRANSACTION", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "SET"),)
-}
-
-
 def _reindex(session: CommandSession, statement: NoEffect) -> None:
     """Check the committed indexes. The private ones of the session were built by this process."""
     engine, transaction = session.engine, session.block.transaction
@@ -402,5 +388,6 @@ def _reindex(session: CommandSession, statement: NoEffect) -> None:
         session.run_cancellable(reindex, engine, store, index, dictionary, {} if overlay is None else overlay.writes)
 
 
-def _done(kind: str) -> Answer:
-    return _SHAPES.get(kind) or Shape(kind), None, 0, None
+@cache
+def _done(tag: str) -> Answer:
+    return Shape(tag), None, 0, None

@@ -8,16 +8,6 @@ from exdbsql.schema.model.admissions import SAME_LOGINS, Admission
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.utility_reader import UtilityReader
 
-DETACH = "DETACH"
-ATTACH = "ATTACH"
-JOIN = "JOIN"
-STOP = "STOP"
-UPGRADE = "UPGRADE"
-FORCE_RECOVERY = "FORCE RECOVERY"
-REMOVE_NODE = "REMOVE NODE"
-ADMIT_SITE = "ADMIT SITE"
-SET_RANK = "NODE RANK"
-
 
 @lazy_dataclass(frozen=True)
 class AlterCluster(Independent):
@@ -37,21 +27,21 @@ def read_alter_cluster(reader: UtilityReader) -> AlterCluster:
     Raises:
         ProgrammingError: something else follows (42601).
     """
-    if action := reader.accept_phrase((DETACH, STOP, UPGRADE, FORCE_RECOVERY)):
+    if action := reader.accept_phrase(("DETACH", "STOP", "UPGRADE", "FORCE RECOVERY")):
         return AlterCluster(action)
     if reader.accept("attach"):
-        return AlterCluster(ATTACH, reader.accept("discard", "local", "changes"))
+        return AlterCluster("ATTACH", reader.accept("discard", "local", "changes"))
     if reader.accept("join"):
         cluster_id = _read_cluster_id(reader)
-        return AlterCluster(JOIN, reader.accept("discard", "local", "changes"), cluster_id=cluster_id)
+        return AlterCluster("JOIN", reader.accept("discard", "local", "changes"), cluster_id=cluster_id)
     if reader.accept("remove", "node"):
-        return AlterCluster(REMOVE_NODE, node=reader.integer("a node id"))
+        return AlterCluster("REMOVE NODE", node=reader.integer("a node id"))
     if reader.accept("admit", "site"):
-        return AlterCluster(ADMIT_SITE, admission=_read_admission(reader))
+        return AlterCluster("ADMIT SITE", admission=_read_admission(reader))
     if reader.accept("node"):
         node = reader.integer("a node id")
         reader.expect("rank")
-        return AlterCluster(SET_RANK, node=node, rank=reader.integer("a rank"))
+        return AlterCluster("NODE RANK", node=node, rank=reader.integer("a rank"))
     raise reader.error(
         expected="DETACH, ATTACH [DISCARD LOCAL CHANGES], JOIN, STOP, ADMIT SITE, REMOVE NODE, NODE id RANK, UPGRADE "
         "or FORCE RECOVERY"

@@ -37,7 +37,7 @@ from exdbsql.commands.no_effect import read_analyze, read_reindex, read_vacuum
 from exdbsql.commands.statement import Control, Independent, TransactionControl
 from exdbsql.commands.syntax.cluster_syntax import read_alter_cluster
 from exdbsql.commands.syntax.copy_syntax import read_copy
-from exdbsql.commands.syntax.cursor_syntax import read_close, read_declare, read_fetch, read_move
+from exdbsql.commands.syntax.cursor_syntax import read_close, read_declare, read_fetch
 from exdbsql.commands.syntax.exchange_syntax import read_evict, read_exchange, read_quarantine
 from exdbsql.commands.syntax.materialized_view_syntax import read_create_materialized, read_refresh
 from exdbsql.commands.syntax.prepared_syntax import read_deallocate, read_execute, read_explain_execute, read_prepare
@@ -564,7 +564,7 @@ _READERS: dict[str, Callable[[UtilityReader], Control | None]] = {
     "notify": _notify,
     "declare": read_declare,
     "fetch": read_fetch,
-    "move": read_move,
+    "move": partial(read_fetch, rows=False),
     "close": read_close,
     "show": _show,
     "create": _create,

@@ -75,17 +75,11 @@ def read_declare(reader: UtilityReader) -> Declare:
     return Declare(name, query, scroll, hold, "binary" in options, reader.text)
 
 
-def read_fetch(reader: UtilityReader) -> Fetch:
-    """What follows FETCH."""
+def read_fetch(reader: UtilityReader, *, rows: bool = True) -> Fetch:
+    """What follows FETCH, or MOVE if `rows` is False."""
     how, count = _direction(reader)
     reader.accept_one_of("from", "in")
-    return Fetch(reader.name("the name of a cursor"), how, count)
-
-
-def read_move(reader: UtilityReader) -> Fetch:
-    """What follows MOVE."""
-    found = read_fetch(reader)
-    return Fetch(found.name, found.how, found.count, rows=False)
+    return Fetch(reader.name("the name of a cursor"), how, count, rows)
 
 
 def read_close(reader: UtilityReader) -> Close:
