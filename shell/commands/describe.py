@@ -11,8 +11,8 @@ from fnmatch import fnmatchcase
 from functools import partial
 from typing import Any
 
+from exdbsql.common.result import Result
 from exdbsql.shell.commands.registry import Command
-from exdbsql.shell.connection.database import Result
 from exdbsql.shell.execution import executor
 from exdbsql.shell.execution.catalog import column_of, quoted_name
 from exdbsql.shell.execution.context import CommandError, Context

@@ -2,8 +2,8 @@ r"""Commands for variables and generated SQL: ``\set``, ``\unset``, ``\echo``, `
 
 import re
 
+from exdbsql.common.result import Result
 from exdbsql.shell.commands.registry import Command
-from exdbsql.shell.connection.database import Result
 from exdbsql.shell.connection.words import interpolate
 from exdbsql.shell.execution import executor
 from exdbsql.shell.execution.context import CommandError, Context, Outcome

@@ -4,40 +4,11 @@ Local, remote and scripted test connections all implement them. There are no cur
 results.
 """
 
-from collections.abc import Sequence
 from typing import Any, Protocol
 
 from exdbsql.common.interface import CopyInput, CopyOutput
 from exdbsql.common.notifications import Notification
-
-
-class ResultColumn(Protocol):
-    """Name and SQL type (``integer``, ``double precision``) of one column of a result."""
-
-    @property
-    def name(self) -> str: ...
-    @property
-    def type_name(self) -> str: ...
-
-
-class Result(Protocol):
-    """The result of one statement.
-
-    ``columns`` is None for statements that return no rows; ``tag`` is the command tag (``INSERT 0 3``); ``notices``
-    begin with
-    ``NOTICE:`` or ``WARNING:``.
-    """
-
-    @property
-    def columns(self) -> Sequence[ResultColumn] | None: ...
-    @property
-    def rows(self) -> Sequence[tuple[Any, ...]]: ...
-    @property
-    def rowcount(self) -> int: ...
-    @property
-    def tag(self) -> str: ...
-    @property
-    def notices(self) -> Sequence[str]: ...
+from exdbsql.common.result import Result
 
 
 class Session(Protocol):

@@ -15,9 +15,10 @@ from time import monotonic
 from typing import Any, TypeVar
 
 from exdbsql.client.login import PasswordRequiredError
+from exdbsql.common.result import Result
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ClusterStoppedError, CommitOutcomeUnknownError, Error, InternalError
-from exdbsql.shell.connection.database import Connection, Result
+from exdbsql.shell.connection.database import Connection
 from exdbsql.shell.connection.guard import only_reads
 from exdbsql.shell.connection.words import words
 from exdbsql.shell.connection.worker import Worker

@@ -8,8 +8,9 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from exdbsql.common.result import Result
 from exdbsql.schema.errors import Error
-from exdbsql.shell.connection.database import Connection, Result
+from exdbsql.shell.connection.database import Connection
 from exdbsql.shell.connection.link import Link
 
 _STALE_AFTER_SECONDS = 15.0

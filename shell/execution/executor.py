@@ -9,11 +9,11 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
+from exdbsql.common.result import ColumnInfo, Result
 from exdbsql.schema.errors import Error
 from exdbsql.schema.files.encodings import python_encoding
 from exdbsql.schema.lexer.statements import split_statements
 from exdbsql.shell.connection import guard
-from exdbsql.shell.connection.database import Result, ResultColumn
 from exdbsql.shell.connection.link import CannotConnectError, ConnectionLostError
 from exdbsql.shell.connection.words import interpolate, variables_of, words
 from exdbsql.shell.execution.context import CommandError, Context, Outcome
@@ -141,7 +141,7 @@ def show(context: Context, result: Result) -> None:
 
 
 def show_rows(
-    context: Context, columns: Sequence[ResultColumn], rows: Sequence[tuple[Any, ...]], *, footer: bool = True
+    context: Context, columns: Sequence[ColumnInfo], rows: Sequence[tuple[Any, ...]], *, footer: bool = True
 ) -> None:
     """Write rows in the format that is set; without the row count where `footer` is False."""
     output, settings = context.output, context.settings

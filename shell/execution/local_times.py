@@ -5,10 +5,10 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
+from exdbsql.common.result import Result
 from exdbsql.schema.errors import Error
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.schema.values.session_zone import displayed, parse_zone
-from exdbsql.shell.connection.database import Result
 from exdbsql.shell.connection.link import Link
 
 

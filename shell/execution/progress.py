@@ -8,8 +8,8 @@ from itertools import groupby, islice
 from operator import itemgetter
 from typing import Any, Final
 
+from exdbsql.common.result import Result
 from exdbsql.schema.errors import Error
-from exdbsql.shell.connection.database import Result
 from exdbsql.shell.connection.link import CannotConnectError, ConnectionLostError, Link
 from exdbsql.shell.connection.targets import second_link
 from exdbsql.shell.connection.words import words

@@ -1,26 +1,15 @@
 """The table that ``exdbsql discover`` writes."""
 
 from collections.abc import Iterator, Sequence
-from typing import Protocol
 
+from exdbsql.cluster.information import NodeInfo
 from exdbsql.shell.render.formats import render
 from exdbsql.shell.render.local_result import columns
 from exdbsql.shell.render.settings import Settings
 from exdbsql.shell.render.tables import Look
 
 
-class Member(Protocol):
-    """A member of a cluster: id, address, rank for the quorum."""
-
-    @property
-    def node_id(self) -> int: ...
-    @property
-    def addr(self) -> str: ...
-    @property
-    def qrank(self) -> int: ...
-
-
-def lines_for(members: Sequence[Member], *, people: bool) -> Iterator[str]:
+def lines_for(members: Sequence[NodeInfo], *, people: bool) -> Iterator[str]:
     """A table for people, tab-separated values for programs."""
     rows = [(member.node_id, member.addr, member.qrank) for member in members]
     settings = Settings(format="table" if people else "tsv")

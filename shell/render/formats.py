@@ -18,14 +18,14 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import Any
 
-from exdbsql.shell.connection.database import ResultColumn
+from exdbsql.common.result import ColumnInfo
 from exdbsql.shell.render import tables
 from exdbsql.shell.render.escaping import visible
 from exdbsql.shell.render.settings import HUMAN_FORMATS, Settings
 from exdbsql.shell.render.tables import Look
 from exdbsql.shell.render.values import is_right_aligned, json_text, plain_text
 
-Columns = Sequence[ResultColumn]
+Columns = Sequence[ColumnInfo]
 Rows = Sequence[tuple[Any, ...]]
 
 

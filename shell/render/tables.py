@@ -11,7 +11,7 @@ from typing import Any
 import tabulate
 from prompt_toolkit.utils import get_cwidth
 
-from exdbsql.shell.connection.database import ResultColumn
+from exdbsql.common.result import ColumnInfo
 from exdbsql.shell.render.escaping import visible
 from exdbsql.shell.render.values import is_right_aligned, plain_text
 
@@ -86,7 +86,7 @@ def _by_line(cells: list[list[str]]) -> Iterator[Sequence[str]]:
             yield row
 
 
-def table(columns: Sequence[ResultColumn], cells: list[list[str]], look: Look) -> list[str]:
+def table(columns: Sequence[ColumnInfo], cells: list[list[str]], look: Look) -> list[str]:
     """The lines of a table with columns side by side; the second is the rule, as wide as the table."""
     lines = []
     if columns:
@@ -107,7 +107,7 @@ def table(columns: Sequence[ResultColumn], cells: list[list[str]], look: Look) -
     return [*lines, row_count(len(cells))] if look.footer else lines
 
 
-def vertical(columns: Sequence[ResultColumn], cells: list[list[str]], look: Look) -> Iterator[str]:
+def vertical(columns: Sequence[ColumnInfo], cells: list[list[str]], look: Look) -> Iterator[str]:
     """The lines of a table with one line per column, each row under its number."""
     bar, dash, cross = look.lines
     heads = [visible(column.name) for column in columns]

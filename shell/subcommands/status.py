@@ -62,7 +62,7 @@ def _read(link: "Link") -> Any:
     from exdbsql.shell.connection.link import CannotConnectError, ConnectionLostError
 
     try:
-        ((text,),) = link.execute("SELECT exdb_status()::text").rows or ()
+        ((text,),) = link.execute("SELECT exdb_status()::text").rows
     except (CannotConnectError, ConnectionLostError) as error:
         raise _Unavailable(str(error), NO_CONNECTION) from error
     except Error as error:

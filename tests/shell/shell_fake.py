@@ -8,16 +8,17 @@ import threading
 from dataclasses import dataclass, field
 from typing import Any
 
+from exdbsql.common.result import ColumnInfo
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
-from exdbsql.shell.render.local_result import LocalColumn, columns
+from exdbsql.shell.render.local_result import columns
 
 
 @dataclass
 class FakeResult:
-    """A result as :class:`exdbsql.shell.connection.database.Result` wants it."""
+    """A result with the attributes of :class:`exdbsql.common.result.Result`."""
 
-    columns: tuple[LocalColumn, ...] | None = None
+    columns: tuple[ColumnInfo, ...] | None = None
     rows: list[tuple[Any, ...]] = field(default_factory=list)
     tag: str = ""
     notices: tuple[str, ...] = ()
