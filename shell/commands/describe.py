@@ -8,7 +8,6 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
-from functools import partial
 from typing import Any
 
 from exdbsql.common.result import Result
@@ -27,10 +26,16 @@ _DESCRIPTION = columns(
 
 @dataclass(frozen=True, slots=True)
 class _Kind:
-    """One kind of thing: what a user calls it, the statement that lists them, and the listing's column with the name."""
+    """A kind of object. The statement `listing` has their names in the column `name`. Errors call one a `noun`."""
 
     name: str
     listing: str
+    noun: str = "relation"
+
+    def show(self, context: Context, pattern: str) -> None:
+        """List the objects that fit a pattern."""
+        listed = executor.execute(context, self.listing)
+        executor.show_rows(context, listed.columns or (), _matching_rows(context, listed, self, pattern))
 
 
 _TABLES = _Kind("table", "SHOW TABLES")
@@ -76,6 +81,7 @@ _SCHEMAS = _Kind(
     "schema",
     "SELECT nspname AS schema, pg_get_userbyid(nspowner) AS owner FROM pg_namespace "
     "WHERE nspname !~ '^pg_' AND nspname <> 'information_schema' ORDER BY 1",
+    noun="schema",
 )
 _EXTENSIONS = _Kind(
     "extension",
@@ -98,6 +104,7 @@ _ROLES = _Kind(
     "SELECT rolname AS role, rolcanlogin AS login, rolsuper AS superuser, rolcreaterole AS createrole, "
     "(SELECT string_agg(pg_get_userbyid(roleid), ', ') FROM pg_auth_members WHERE member = r.oid) AS member_of "
     "FROM pg_roles r WHERE rolname !~ '^pg_' ORDER BY rolname",
+    noun="role",
 )
 _PRIVILEGES = _Kind(
     "relation",
@@ -155,7 +162,7 @@ def describe(context: Context, argument: str) -> None:
         for name in found if kind in (_TABLES, _VIEWS) else ():
             _describe_relation(context, kind, name, listed)
         if found and kind not in (_TABLES, _VIEWS):
-            _show_matching(context, listed, kind.name, argument)
+            executor.show_rows(context, listed.columns or (), _matching_rows(context, listed, kind, argument))
         if found:
             return
         known += names
@@ -178,64 +185,19 @@ def _list_everything(context: Context) -> None:
             executor.show(context, listed)
 
 
-def list_tables(context: Context, argument: str) -> None:
-    """``\\dt [PATTERN]``"""
-    _list(context, _TABLES, argument)
-
-
 def list_stored_tables(context: Context, argument: str) -> None:
     """``\\dt+ [PATTERN]``"""
     listed = executor.execute(context, _TABLES.listing)
     stored = {name: rest for name, *rest in context.link.execute(_STORAGE).rows}
     shown = columns(*((one.name, one.type_name) for one in listed.columns or ()), ("storage", "text"), ("size", "text"))
-    rows = [(*row, *stored.get(row[0], (None, None))) for row in _matching_rows(context, listed, "table", argument)]
+    rows = [(*row, *stored.get(row[0], (None, None))) for row in _matching_rows(context, listed, _TABLES, argument)]
     executor.show_rows(context, shown, rows)
-
-
-def list_indexes(context: Context, argument: str) -> None:
-    """``\\di [PATTERN]``"""
-    _list(context, _INDEXES, argument)
-
-
-def list_views(context: Context, argument: str) -> None:
-    """``\\dv [PATTERN]``"""
-    _list(context, _VIEWS, argument)
-
-
-def list_materialized_views(context: Context, argument: str, more: str = "") -> None:
-    """``\\dm[+] [PATTERN]``"""
-    _list(context, _Kind("view", _MATERIALIZED.format(more=more)), argument, "materialized view")
-
-
-def list_sequences(context: Context, argument: str) -> None:
-    """``\\ds [PATTERN]``"""
-    _list(context, _SEQUENCES, argument)
-
-
-def list_roles(context: Context, argument: str) -> None:
-    """``\\du [PATTERN]``"""
-    _list(context, _ROLES, argument)
-
-
-def list_schemas(context: Context, argument: str) -> None:
-    """``\\dn [PATTERN]``"""
-    _list(context, _SCHEMAS, argument)
-
-
-def list_extensions(context: Context, argument: str) -> None:
-    """``\\dx [PATTERN]``"""
-    _list(context, _EXTENSIONS, argument)
 
 
 def list_types(context: Context, argument: str) -> None:
     """``\\dT [PATTERN]``"""
     result = executor.execute(context, _TYPES)
     executor.show_rows(context, result.columns or (), [row for row in result.rows if fits_in(argument, *row[:2])])
-
-
-def list_privileges(context: Context, argument: str) -> None:
-    """``\\dp [PATTERN]``"""
-    _list(context, _PRIVILEGES, argument)
 
 
 def show_sql(context: Context, argument: str) -> None:
@@ -255,10 +217,6 @@ def show_sql(context: Context, argument: str) -> None:
         raise CommandError(_not_found(argument, [*tables, *views]))
     for text in texts:
         context.output.show(text.split("\n"), context.settings)
-
-
-def _list(context: Context, kind: _Kind, pattern: str, missing: str = "") -> None:
-    _show_matching(context, executor.execute(context, kind.listing), kind.name, pattern, missing)
 
 
 def _ask(context: Context, sql: str, relation: str) -> Sequence[tuple[Any, ...]]:
@@ -299,20 +257,13 @@ def _fits(pattern: str, name: str) -> bool:
     return fnmatchcase(name, pattern.lower())
 
 
-def _show_matching(context: Context, result: Result, what: str, pattern: str, missing: str = "") -> None:
-    executor.show_rows(context, result.columns or (), _matching_rows(context, result, what, pattern, missing))
-
-
-def _matching_rows(
-    context: Context, result: Result, what: str, pattern: str, missing: str = ""
-) -> list[tuple[Any, ...]]:
-    """Return the rows of a listing whose name fits. `missing` is the noun for the error if none does."""
-    place = column_of(result, what)
-    wanted = set(_matching(context, _names(result, what), pattern or "*"))
-    rows = [row for row in result.rows if row[place] in wanted]
+def _matching_rows(context: Context, listed: Result, kind: _Kind, pattern: str) -> list[tuple[Any, ...]]:
+    """Return the rows of a listing whose name fits. A pattern that fits none is an error."""
+    place, names = column_of(listed, kind.name), _names(listed, kind.name)
+    wanted = set(_matching(context, names, pattern or "*"))
+    rows = [row for row in listed.rows if row[place] in wanted]
     if pattern and not rows:
-        missing = missing or (what if what in ("role", "schema") else "relation")
-        raise CommandError(_not_found(pattern, _names(result, what), missing))
+        raise CommandError(_not_found(pattern, names, kind.noun))
     return rows
 
 
@@ -408,27 +359,27 @@ COMMANDS = (
         "[PATTERN]",
         "list tables, with * and ? in the pattern",
         GROUP,
-        list_tables,
+        _TABLES.show,
         ("tables",),
         "table",
         run_verbose=list_stored_tables,
     ),
-    Command("di", "[PATTERN]", "list indexes", GROUP, list_indexes, ("indexes",), "index"),
-    Command("dv", "[PATTERN]", "list views", GROUP, list_views, ("views",), "table"),
+    Command("di", "[PATTERN]", "list indexes", GROUP, _INDEXES.show, ("indexes",), "index"),
+    Command("dv", "[PATTERN]", "list views", GROUP, _VIEWS.show, ("views",), "table"),
     Command(
         "dm",
         "[PATTERN]",
         "list materialized views; + adds size and comment",
         GROUP,
-        list_materialized_views,
+        _Kind("view", _MATERIALIZED.format(more=""), "materialized view").show,
         completes="table",
-        run_verbose=partial(list_materialized_views, more=_MATERIALIZED_DETAILS),
+        run_verbose=_Kind("view", _MATERIALIZED.format(more=_MATERIALIZED_DETAILS), "materialized view").show,
     ),
-    Command("ds", "[PATTERN]", "list sequences", GROUP, list_sequences, ("sequences",)),
-    Command("dn", "[PATTERN]", "list schemas", GROUP, list_schemas),
+    Command("ds", "[PATTERN]", "list sequences", GROUP, _SEQUENCES.show, ("sequences",)),
+    Command("dn", "[PATTERN]", "list schemas", GROUP, _SCHEMAS.show),
     Command("dT", "[PATTERN]", "list enums, domains and composite types", GROUP, list_types),
-    Command("dx", "[PATTERN]", "list extensions", GROUP, list_extensions),
-    Command("du", "[PATTERN]", "list roles", GROUP, list_roles),
-    Command("dp", "[PATTERN]", "list owners and privileges", GROUP, list_privileges, (), "table"),
+    Command("dx", "[PATTERN]", "list extensions", GROUP, _EXTENSIONS.show),
+    Command("du", "[PATTERN]", "list roles", GROUP, _ROLES.show),
+    Command("dp", "[PATTERN]", "list owners and privileges", GROUP, _PRIVILEGES.show, (), "table"),
     Command("sql", "NAME", "show the DDL of a table or view", GROUP, show_sql, ("schema",), "table"),
 )
