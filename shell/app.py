@@ -127,8 +127,7 @@ def _run(context: Context, options: ShellOptions) -> int:
 def _run_input(context: Context, dispatcher: Dispatcher) -> int:
     """The person at the terminal, or standard input as a script."""
     if not context.interactive:
-        outcome = run_lines(context, sys.stdin, "", dispatcher.run)
-        return _code(outcome, ExitCode.SCRIPT_ERROR if context.stop_on_error else ExitCode.SQL_ERROR)
+        return _run_script(context, "-", dispatcher)
     from exdbsql.shell.editor.interactive import run_interactively  # only a terminal needs the terminal's library
 
     context.output.say(greeting(context.link))

@@ -28,7 +28,10 @@ from exdbsql.shell.subcommands.server_options import ConnectingCommand
 from exdbsql.shell.subcommands.status import status
 
 
-@click.group(context_settings={"help_option_names": ["-h", "--help"]})
+@click.group(
+    commands=[init, confine, status, backup, history, restore, verify, salvage, dump, import_],
+    context_settings={"help_option_names": ["-h", "--help"]},
+)
 @click.version_option(version("exdbsql"), prog_name="exdbsql", message="%(prog)s %(version)s")
 def main() -> None:
     """A SQL database for Python programs: embedded, as a server, or as a replicated cluster."""
@@ -252,17 +255,6 @@ def _peer_credentials(path: Path) -> dict[str, Any]:
     params = config.cluster.parameters(resolve=config.resolve)
     return {"ssl_params": (params.nwparams or {}).get("ssl_params"), "secret": params.secret}
 
-
-main.add_command(init)
-main.add_command(confine)
-main.add_command(status)
-main.add_command(backup)
-main.add_command(history)
-main.add_command(restore)
-main.add_command(verify)
-main.add_command(salvage)
-main.add_command(dump)
-main.add_command(import_)
 
 if __name__ == "__main__":
     main()
