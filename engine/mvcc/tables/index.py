@@ -51,7 +51,10 @@ Moves = tuple[list[Key], list[Row], list[Row]]
 Gone = dict[Any, dict[Key, int]]
 
 LAZY_KEYS: Final = 5000
-"""A change of so many keys always gets a place in `_gone_in_bulk`. Each place costs older snapshots a lookup."""
+"""To join `_gone_in_bulk`, a change needs so many keys for each change that is there already.
+
+This limits their number. Each retains its old rows, and costs older snapshots one more lookup for every value.
+"""
 
 
 class Index:
@@ -277,7 +280,7 @@ class Index:
                     gone.setdefault(value, {})[key] = version
             return gone
 
-        if may_wait and (len(keys) >= LAZY_KEYS or not self._gone_in_bulk):
+        if may_wait and len(keys) >= LAZY_KEYS * len(self._gone_in_bulk):
             self.note_lazily(lambda: recorded_in({}), version)
         else:
             recorded_in(self._gone)

@@ -93,6 +93,23 @@ def test_a_recent_snapshot_ignores_the_versions_that_an_old_one_keeps(sessions):
     assert grown(cost(900), cost(3600)) == []
 
 
+def test_repeated_bulk_changes_do_not_slow_an_old_snapshot(sessions, monkeypatch):
+    monkeypatch.setattr(index, "LAZY_KEYS", 100)
+    reader, writer, *_ = sessions
+    fill(writer, 100)
+    run_script(reader, BEGIN)
+
+    def cost_after(updates):
+        for _ in range(updates):
+            writer.execute("UPDATE t SET state = 1 - state")
+        sql = "SELECT id FROM t WHERE state = 2"
+        assert reader.execute(sql).fetchall() == []
+        return lines_of(reader, sql).total()
+
+    assert cost_after(5) >= cost_after(20)
+    assert len(reader.execute("SELECT id FROM t WHERE state = 0").fetchall()) == 100
+
+
 def test_neither_a_commit_nor_a_newer_snapshot_pays_for_an_earlier_bulk_change(sessions, monkeypatch):
     monkeypatch.setattr(index, "LAZY_KEYS", 100)
 
