@@ -112,23 +112,20 @@ def test_repeated_bulk_changes_do_not_slow_an_old_snapshot(sessions, monkeypatch
 
 def test_neither_a_commit_nor_a_newer_snapshot_pays_for_an_earlier_bulk_change(sessions, monkeypatch):
     monkeypatch.setattr(index, "LAZY_KEYS", 100)
+    old, reader, writer, _ = sessions
 
-    def cost(rows):
-        old, reader, writer, _ = sessions
-        fill(writer, rows)
-        run_script(old, BEGIN)
-        run_script(writer, "UPDATE t SET state = id; UPDATE t SET state = -id")
-        run_script(reader, BEGIN)
-        lines = lines_of(writer, "UPDATE t SET state = 0 WHERE id = 5").total()
-        lines += lines_of(reader, "SELECT id FROM t WHERE state = -5").total()
-        assert reader.execute("SELECT id FROM t WHERE state = -5").fetchall() == [(5,)]
-        assert len(old.execute("SELECT id FROM t WHERE state = 0").fetchall()) == rows
-        for con in old, reader:
-            con.execute("ROLLBACK")
-        return lines
+    def builds_former_values(con, *statements):
+        return "Index._note_many.<locals>.recorded_in" in lines_of(con, *statements)
 
-    cost(100)  # It fills the caches of compiled code.
-    assert cost(1000) + 3000 > cost(6000)
+    fill(writer, 200)
+    run_script(old, BEGIN)
+    assert not builds_former_values(writer, "UPDATE t SET state = id", "UPDATE t SET state = -id")
+    run_script(reader, BEGIN)
+    assert not builds_former_values(writer, "UPDATE t SET state = 0 WHERE id = 5")
+    assert not builds_former_values(reader, "SELECT id FROM t WHERE state = -5")
+    assert builds_former_values(old, "SELECT id FROM t WHERE state = 0")
+    assert reader.execute("SELECT id FROM t WHERE state = -5").fetchall() == [(5,)]
+    assert len(old.execute("SELECT id FROM t WHERE state = 0").fetchall()) == 200
 
 
 @pytest.mark.sampled
