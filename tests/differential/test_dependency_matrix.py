@@ -248,6 +248,29 @@ def test_a_foreign_key_outlives_a_later_key(con, older, later, layout):
     assert con.execute(used).fetchall() == []
 
 
+@pytest.mark.parametrize(
+    ("query", "expected"),
+    [
+        ("x AS merged, a.x FROM a JOIN wide USING (x)", [None, "d"]),
+        ("* FROM a NATURAL LEFT JOIN plain", [None]),
+        ("j.*, j.x AS y, (j).x AS z FROM (below JOIN other USING (x)) j", [None, None, None]),
+        ("* FROM (SELECT x FROM plain RIGHT JOIN a USING (x)) s", [None]),
+        ("j.*, j.x AS y, (j).x AS z FROM (a JOIN below USING (x)) j", ["d", "d", "d"]),
+        ("x FROM a FULL JOIN below USING (x)", ["d"]),
+        ("x FROM a JOIN plain USING (x) JOIN below USING (x)", [None]),
+        ("* FROM (WITH w AS (SELECT x::int, 1::d FROM a GROUP BY x ORDER BY x) TABLE w) s", [None, "d"]),
+        ("s.* FROM a, LATERAL (SELECT x, x + 1 AS y) s", ["d", None]),
+        ("x, NULL::unknown FROM a", ["d", None]),
+    ],
+)
+def test_the_domains_of_the_columns_of_a_view(con, query, expected):
+    run(con, "CREATE DOMAIN d AS int; CREATE DOMAIN e AS int; CREATE TABLE a (x d); CREATE TABLE other (x e)")
+    run(con, "CREATE TABLE wide (x bigint); CREATE TABLE plain (x int); CREATE VIEW below (x) AS TABLE a")
+    run(con, f"CREATE VIEW v AS SELECT {query}")
+    shown = "SELECT domain_name FROM information_schema.columns WHERE table_name = 'v' ORDER BY ordinal_position"
+    assert [name for (name,) in con.execute(shown)] == expected
+
+
 def test_statistics_objects_and_operators_depend_on_their_owner(con):
     run(con, "CREATE TABLE t (a int, b int); CREATE FUNCTION f(a int) RETURNS int RETURN a")
     run(con, "CREATE ROLE matrix_owner SUPERUSER; SET ROLE matrix_owner")

@@ -1,6 +1,6 @@
 """Supplies the parts of the system catalogs that require binding: view columns and printed definitions."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import cached_property, lru_cache
 from typing import Final
@@ -9,11 +9,10 @@ from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.printing.deparse import ARGUMENTS_ID, deparse
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.queries.view_rules import Updatability
-from exdbsql.engine.query.binder.scalars.casts import declared_type
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.catalog.system_dictionary import system_dictionary
 from exdbsql.engine.query.catalog.view_text import with_column_names
-from exdbsql.engine.query.ir.plan import OutputColumn, output_columns
+from exdbsql.engine.query.ir.plan import output_columns
 from exdbsql.engine.query.semantics.collation_keys import result_collations
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, table_source
@@ -25,7 +24,6 @@ from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.lexer.tokens import tokenize, top_level
 from exdbsql.schema.model.access import PUBLIC, SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.queries import parse_stored_query
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import system_columns
 from exdbsql.schema.model.search_path import Names, SearchPath
@@ -33,20 +31,13 @@ from exdbsql.schema.model.shown_text import shown_text
 from exdbsql.schema.model.table import Column, Table, TableKind
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
-from exdbsql.schema.threads.recursion import recursive
-from exdbsql.schema.types.domain_types import Domain, base_and_domain
+from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import is_pseudo
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 from exdbsql.schema.versioning.overrides import bind_stored
 
 _UNBOUND: Final = (DataError, NotSupportedError, ProgrammingError)
 """The errors of a view that no longer binds after an upgrade. The catalogs list it without columns."""
-
-
-def _casts(query: str) -> dict[int, syntax.Cast]:
-    root = parse_stored_query(query)
-    targets = root.targets if isinstance(root, syntax.Select) else ()
-    return {at: one.value for at, one in enumerate(targets) if isinstance(one.value, syntax.Cast)}
 
 
 def _items(text: str) -> Iterator[str]:
@@ -88,27 +79,12 @@ class BoundSource(CatalogSource):
     def _bound_columns(self, name: str) -> tuple[Column, ...]:
         context = StatementContext(self._query(name), self.dictionary, Placeholders(), ())
         context.only_checks = True
-        context, plan = QueryBinder(context).bind_text(context.text, 0)
+        _, plan = QueryBinder(context).bind_text(context.text, 0)
         columns, collations = output_columns(plan), result_collations(self.dictionary, plan)
-        domains = self._domains(name, context, columns) if self.dictionary.types else {}
         return tuple(
-            Column(one.name, one.type or TEXT, domain=domains.get(at), collation=collations.get(at))
+            Column(one.name, one.type or TEXT, domain=one.domain, collation=collations.get(at))
             for at, one in enumerate(columns)
         )
-
-    @recursive
-    def _domains(
-        self, name: str, context: StatementContext, columns: Iterable[OutputColumn]
-    ) -> dict[int, Domain | None]:
-        """The domains of the columns that repeat another or are casts. pg_dump needs them for the stand-in of a view."""
-        found = {}
-        for at, (oid, number) in ((at, one.origin) for at, one in enumerate(columns) if one.origin):
-            if (relation := self.about(oid).relations.get(oid)) and relation not in self.dictionary.sequences:
-                found[at] = self.columns(relation)[number - 1].domain
-        if name in self.dictionary.views and _casts(context.text):  # Only a list without stars has their positions.
-            casts = _casts(explicit_query(self.dictionary.views[name], self.dictionary))
-            found |= {at: base_and_domain(declared_type(context, one.type))[1] for at, one in casts.items()}
-        return found
 
     def view_columns(self, name: str) -> tuple[Column, ...]:
         view, columns = self.dictionary.views[name], self._query_columns(name)

@@ -19,6 +19,7 @@ from typing import Any, Final, TypeVar, overload
 from exdbsql.engine.query.ir.expressions import Column, Expr, Node
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.schema.threads.recursion import recursive
+from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 
 T = TypeVar("T")
@@ -34,6 +35,8 @@ class OutputColumn:
     type: SqlType | None
     nullable: bool
     origin: Origin | None = None
+    domain: Domain | None = field(default=None, compare=False)
+    """The catalogs show it for a column of a view. The values have `type`."""
 
 
 @immutable

@@ -26,6 +26,7 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 
 
@@ -38,6 +39,7 @@ class Output:
     node: syntax.Node
     hidden: bool = False
     origin: Origin | None = None
+    domain: Domain | None = None
 
 
 def settle(context: StatementContext, plan: Plan, defaults: Sequence[SqlType] = ()) -> Plan:

@@ -25,6 +25,7 @@ from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.composite_types import Composite
+from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 
 
@@ -49,7 +50,7 @@ class Source:
         marker: a column that is NULL exactly if the outer join found no row.
         is_scalar: it is a function of single values. Its alias then stands for the value instead of a row.
         joined: the columns, if it is the alias of a join, whose `rel` no plan node provides, or a view being changed.
-        origins: those of the columns, unless it is a stored table.
+        origins, domains: those of the columns, unless it is a stored table.
         system: set for a table that has the columns ``ctid``, ``xmin`` and ``xmax``.
         is_catalog: it is a table of ``pg_catalog``, which has system columns of its own.
         row_type: the composite type of the rows of a view or a function.
@@ -71,6 +72,7 @@ class Source:
     is_scalar: bool = False
     joined: Sequence[Visible] | None = None
     origins: Sequence[Origin | None] = ()
+    domains: Sequence[Domain | None] = ()
     system: SystemColumns | None = None
     row_type: SqlType | None = None
     used: set[int] | None = None
@@ -106,6 +108,14 @@ class Source:
             return (oid_of.relation(self.table.name), index + 1) if index < len(self.table.columns) else None
         return self.origins[index] if index < len(self.origins) else None
 
+    def domain(self, index: int) -> Domain | None:
+        """The domain of a column."""
+        if self.joined is not None:
+            return self.joined[index].domain()
+        if self.table is not None:
+            return self.table.columns[index].domain if index < len(self.table.columns) else None
+        return self.domains[index] if index < len(self.domains) else None
+
     def implicit_column(self, index: int) -> Column:
         """The expression for a column that only the executor reads, which needs no privilege."""
         if self.used is not None:
@@ -133,6 +143,14 @@ class Visible:
     source: Source | None
     index: int
     merged: Expr | None = None
+    sides: tuple[Visible, Visible] | None = None
+
+    def domain(self) -> Domain | None:
+        """The column's domain. One that USING merges has it only if both `sides` do."""
+        if self.sides is not None:
+            left, right = (side.domain() for side in self.sides)
+            return left if left == right else None
+        return None if self.source is None else self.source.domain(self.index)
 
     def expr(self) -> Expr:
         """The column's current expression."""
@@ -184,7 +202,7 @@ class Scope:
         """Add an item of FROM, with the column names that its alias gives."""
         names = renamed(self.context, [c.name for c in columns], node.alias)
         source = Source(alias, rel, names, tuple(c.type for c in columns), [c.nullable for c in columns])
-        source.origins = [c.origin for c in columns]
+        source.origins, source.domains = [c.origin for c in columns], [c.domain for c in columns]
         self.add(source)
         return source
 

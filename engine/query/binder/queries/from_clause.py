@@ -130,7 +130,7 @@ class FromBinder:
         inner, plan = self.queries.bind_text(view.query, rel, inherited, self.context.role_in(view))
         columns = list(self._result_columns(rel, plan, inherited))
         for i, (name, column) in enumerate(zip(view.columns, columns, strict=False)):
-            columns[i] = OutputColumn(name, column.type, column.nullable)
+            columns[i] = OutputColumn(name, column.type, column.nullable, domain=column.domain)
         source = self.scope.add_item(node, alias, rel, columns)
         source.row_type = kind = type_of_view(self.context.dictionary, view, plan, len(columns))
         source.on_read = self.context.require_reads(view, kind.shape.names)

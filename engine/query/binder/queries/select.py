@@ -173,7 +173,7 @@ def _expanded(plan: Plan, outputs: list[Output], sets: SetCalls) -> Plan:
 
 def _project(plan: Plan, outputs: list[Output], sets: SetCalls) -> Project:
     plan = _expanded(plan, outputs, sets)
-    columns = tuple(OutputColumn(o.name, o.expr.type, o.expr.nullable, o.origin) for o in outputs)
+    columns = tuple(OutputColumn(o.name, o.expr.type, o.expr.nullable, o.origin, o.domain) for o in outputs)
     return Project(plan, tuple(o.expr for o in outputs), columns, sum(1 for o in outputs if not o.hidden))
 
 

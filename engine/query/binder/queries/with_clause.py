@@ -171,7 +171,8 @@ class CommonTables:
             raise self.context.error(cte, message, sqlstate.INVALID_COLUMN_REFERENCE)
         names = *cte.columns, *(column.name for column in columns[len(cte.columns) :])
         return tuple(
-            OutputColumn(name, c.type, c.nullable or nullable, c.origin) for name, c in zip(names, columns, strict=True)
+            OutputColumn(name, c.type, c.nullable or nullable, c.origin, c.domain)
+            for name, c in zip(names, columns, strict=True)
         )
 
     def _recursive(
@@ -184,7 +185,7 @@ class CommonTables:
         first = [
             replace(c, type=c.type.unconstrained) if c.type and c.type.is_array else c for c in output_columns(base)
         ]
-        columns = self._columns(cte, [replace(c, origin=None) for c in first], nullable=True)
+        columns = self._columns(cte, [replace(c, origin=None, domain=None) for c in first], nullable=True)
         table_rel = self.context.new_rel()
         queries.ctes[cte.name] = CommonTable(number, columns, table_rel, definition=base)
         step = self._matching(union, cte.name, columns, queries.bind(union.right, parent))

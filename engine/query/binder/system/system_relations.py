@@ -94,7 +94,7 @@ def _catalog_scan(scope: Scope, node: syntax.TableRef, alias: str, rel: int, rel
 def _add(scope: Scope, node: syntax.TableRef, alias: str, rel: int, oid: int, columns: Sequence[TableColumn]) -> Source:
     """Add the columns to the scope. A row has its ``tableoid`` after them."""
     scope.context.made[f"tableoid {rel}"] = Column(OID, True, rel, len(columns), "tableoid")
-    outputs = [OutputColumn(one.name, one.type, True, (oid, number)) for number, one in enumerate(columns, 1)]
+    outputs = [OutputColumn(one.name, one.type, True, (oid, at), one.domain) for at, one in enumerate(columns, 1)]
     return scope.add_item(node, alias, rel, outputs)
 
 
