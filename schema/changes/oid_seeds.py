@@ -6,7 +6,7 @@
 4. An enum type keeps the list of its label renames. That tells its former versions from other types of its name.
 5. The seed of a new unique key ends with a higher number than those of the keys on the same columns.
 
-Rules 4 and 5 apply only with `Statement.keeps_history`.
+Rules 4 and 5 apply only with `DdlStatement.keeps_history`.
 """
 
 from collections.abc import Callable, Iterator
