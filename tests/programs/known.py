@@ -66,6 +66,13 @@ def definition_parsed_under_new_type(d):
 
 
 @known
+def retyped_beside_an_equal_overload(d):
+    """PostgreSQL parses a check again, and fails if a newer overload fits as well. Here the call keeps its function."""
+    is_ambiguous = d.expected.sqlstate == "42725" and d.expected.message.startswith("function public.")
+    return is_ambiguous and not d.actual.sqlstate and re.fullmatch(r"ALTER TABLE \S+ ALTER \w+ TYPE \w+", d.statement)
+
+
+@known
 def ddl_beside_deferred_checks(d):
     """Deferred constraints are not triggers, so they do not prevent DDL on their table (docs/reference/definitions.md)."""
     return d.expected.sqlstate == "55006" and "pending trigger events" in d.expected.message
