@@ -136,7 +136,9 @@ def _registered_overload(context: StatementContext, name: str, args: list[Expr])
 def _arguments(inner: ExpressionBinder, node: syntax.Call, name: str) -> list[Expr]:
     if name == "count" and len(node.args) == 1 and not node.is_distinct:
         source = whole_rows.source_of(inner, node.args[0])
-        if source is not None:
+        # In a subquery, the columns of the row may decide to which query the aggregate belongs.
+        is_own = any(one is source for one in inner.scope.sources) and not (node.filter or node.order)
+        if source is not None and (is_own or inner.scope.parent is None):
             whole_rows.columns(source)  # They need SELECT, although only the presence of the row counts.
             found = whole_rows.is_present(inner, node, source)
             return [] if found is None else [Case(BOOLEAN, True, ((found, true()),), null(BOOLEAN))]
