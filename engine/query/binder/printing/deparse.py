@@ -23,6 +23,7 @@ from exdbsql.engine.query.semantics import extension_operators
 from exdbsql.engine.query.semantics.other_dialects import standard_call
 from exdbsql.schema.errors import DatabaseError, NotSupportedError
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
+from exdbsql.schema.lexer.tokens import scan, top_level
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
@@ -69,7 +70,8 @@ def deparse(binder: ExpressionBinder, node: syntax.Expression, text: str, names:
         return _Printer(binder, names, pretty).print(node).text
     except DatabaseError:
         shown = with_qualified_operators(binder.context.text, node, binder.context, names).removeprefix("SELECT ")
-        return shown if pretty or shown != text or not isinstance(node, _PARENTHESIZED) else f"({text})"
+        is_bare = isinstance(node, _PARENTHESIZED) and len(list(top_level(scan(text)))) > 1
+        return f"({text})" if is_bare and shown == text and not pretty else shown
 
 
 def _unprintable() -> NotSupportedError:
