@@ -53,6 +53,7 @@ class Source:
         origins, domains: those of the columns, unless it is a stored table.
         system: set for a table that has the columns ``ctid``, ``xmin`` and ``xmax``.
         is_catalog: it is a table of ``pg_catalog``, which has system columns of its own.
+        references: the number of references to it so far, including those that the binder has folded away.
         row_type: the composite type of the rows of a view or a function.
         used: if set, collects the positions of the columns that the statement refers to.
         item: the node that brings it into the statement.
@@ -79,6 +80,7 @@ class Source:
     item: syntax.FromItem | None = None
     fields_of: Sequence[tuple[str, Sequence[str]]] = ()
     is_catalog: bool = False
+    references: int = field(default=0, compare=False)
 
     def __post_init__(self) -> None:
         if self.table is not None:
@@ -96,10 +98,15 @@ class Source:
         """The first of the `owners`."""
         return self.owners[0][0]
 
-    def column(self, index: int) -> Expr:
-        """The expression for a column that the statement refers to."""
+    def note_reference(self, index: int | None = None) -> None:
+        """Record a reference to a column. A system column or an empty row has no `index`."""
+        self.references += 1
         if self.on_read is not None:
             self.on_read(index)
+
+    def column(self, index: int) -> Expr:
+        """The expression for a column that the statement refers to."""
+        self.note_reference(index)
         return self.implicit_column(index) if self.joined is None else self.joined[index].expr()
 
     def origin(self, index: int, oid_of: Oids) -> Origin | None:
@@ -155,6 +162,8 @@ class Visible:
     def expr(self) -> Expr:
         """The column's current expression."""
         if self.merged is not None:
+            if self.sides is not None:
+                self.sides[0].expr()  # This counts as a reference to the query of the join.
             return self.merged
         assert self.source is not None
         return self.source.column(self.index)

@@ -21,8 +21,8 @@ from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.functions.output_forms import for_output
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import Resolved, resolve
-from exdbsql.engine.query.ir.expressions import Call, Case, Column, Expr, null, true
-from exdbsql.engine.query.ir.plan import AggregateCall, SortKey, used_rels, walk
+from exdbsql.engine.query.ir.expressions import Call, Case, Expr, null, true
+from exdbsql.engine.query.ir.plan import AggregateCall, SortKey, used_rels
 from exdbsql.engine.query.library.number_values import hypothetical_rank
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.collation_derivation import with_collation
@@ -52,26 +52,29 @@ def bind(binder: ExpressionBinder, node: syntax.Call, match: Match | None = None
     context, scope = binder.context, binder.scope
     if scope.parent is None and binder.grouping is None:
         raise binder.misplaced_aggregate(node)
+    counts = [(source, source.references) for level in scope.outwards() for source in level.relations]
     call = bound_call(binder.for_clause("an aggregate's arguments"), binder.for_clause("FILTER"), node, match)
-    if not used_rels(call.direct):
-        return _added(binder, node, call)
+    direct = used_rels(call.direct)
+    named = {source.rel for source, before in counts if source.references > before} - direct
+    if not direct:
+        return _added(binder, node, call, named)
     # The direct arguments differ between groups, so the aggregate only collects the values.
     if call.name in RANKS and any(arg.known_type.is_text for arg in call.direct):
         raise context.unsupported(node, f"a text argument of {call.name} that uses columns")
-    values = _added(binder, node, replace(call, name="values", type=TEXT, template="list({0})", direct=(), names=()))
+    collecting = replace(call, name="values", type=TEXT, template="list({0})", direct=(), names=())
+    values = _added(binder, node, collecting, named)
     return Call(call.type, True, call.name, call.template, (values, *call.direct), strict=False, names=call.names)
 
 
-def _added(binder: ExpressionBinder, node: syntax.Call, call: AggregateCall) -> Expr:
-    """An aggregate belongs to the innermost query whose columns it uses, or else to its own."""
+def _added(binder: ExpressionBinder, node: syntax.Call, call: AggregateCall, named: set[int]) -> Expr:
+    """An aggregate belongs to the innermost query whose columns it uses, or else to its own.
+
+    `named` has the relations that its text refers to. `call` may have lost some, as in ``coalesce(1, x)``.
+    """
     context, scope = binder.context, binder.scope
-    used = used_rels((call.args, call.condition, call.order)) if scope.parent is not None else None
-    owner = next((one for one in scope.outwards() if used & one.rels()), None) if used else scope
+    used = used_rels((call.args, call.condition, call.order)) if scope.parent is not None else frozenset()
+    owner = next((one for one in scope.outwards() if (used | named) & one.rels()), scope)
     if owner is scope:
-        return binder.add_aggregate(node, call)
-    if owner is None:
-        if any(isinstance(part, Column) and part.rel in (used or ()) for part in walk(call)):
-            raise context.error(node, "aggregate function calls cannot be nested", sqlstate.GROUPING_ERROR)
         return binder.add_aggregate(node, call)
     if owner.add_aggregate is None:
         message = "aggregate functions are not allowed in FROM clause of their own query level"
@@ -136,9 +139,7 @@ def _registered_overload(context: StatementContext, name: str, args: list[Expr])
 def _arguments(inner: ExpressionBinder, node: syntax.Call, name: str) -> list[Expr]:
     if name == "count" and len(node.args) == 1 and not node.is_distinct:
         source = whole_rows.source_of(inner, node.args[0])
-        # In a subquery, the columns of the row may decide to which query the aggregate belongs.
-        is_own = any(one is source for one in inner.scope.sources) and not (node.filter or node.order)
-        if source is not None and (is_own or inner.scope.parent is None):
+        if source is not None:
             whole_rows.columns(source)  # They need SELECT, although only the presence of the row counts.
             found = whole_rows.is_present(inner, node, source)
             return [] if found is None else [Case(BOOLEAN, True, ((found, true()),), null(BOOLEAN))]

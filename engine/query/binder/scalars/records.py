@@ -75,8 +75,6 @@ def value_for(binder: ExpressionBinder, node: syntax.Expression, target: SqlType
 def whole_row(binder: ExpressionBinder, node: syntax.Node, source: Source) -> Expr:
     """The current row of a relation. It is NULL if an outer join found none."""
     context, fields = binder.context, whole_rows.columns(source)
-    if source.on_read is not None and not fields:
-        source.on_read(None)
     if source.table is not None:  # An alias does not change the type.
         record = record_call(row_type(source.table), fields)
     elif source.row_type is not None:

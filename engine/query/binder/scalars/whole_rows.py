@@ -40,6 +40,8 @@ def source_of(binder: ExpressionBinder, node: syntax.Expression) -> Source | Non
 
 def columns(source: Source) -> list[Expr]:
     """The values of a whole row."""
+    if not source.names:
+        source.note_reference()
     return [source.column(i) for i in range(len(source.names))]
 
 

@@ -82,8 +82,7 @@ def resolve(scope: Scope, node: syntax.ColumnRef) -> Expr:
         return _of_catalog(context, source, node)
     if source is None or source.system is None:
         return scope.resolve(node)
-    if source.on_read is not None:
-        source.on_read(None)
+    source.note_reference()
     if name == "xmax":
         if source.system.xmax is None:
             raise context.unsupported(node, "xmax outside the RETURNING clause of INSERT or UPDATE")
@@ -205,8 +204,7 @@ def _table_oid(context: StatementContext, source: Source, node: syntax.ColumnRef
     table = source.table
     if table is None:
         return context.made.get(f"tableoid {source.rel}")
-    if source.on_read is not None:
-        source.on_read(None)
+    source.note_reference()
     if table.partition_key is not None and source.system is not None:
         return leaf_oid(context, source, node)
     oid = Const(OID, False, context.dictionary.oid_of.relation(table.name))
