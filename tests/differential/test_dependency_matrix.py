@@ -261,6 +261,7 @@ def test_a_foreign_key_outlives_a_later_key(con, older, later, layout):
         ("* FROM (WITH w AS (SELECT x::int, 1::d FROM a GROUP BY x ORDER BY x) TABLE w) s", [None, "d"]),
         ("s.* FROM a, LATERAL (SELECT x, x + 1 AS y) s", ["d", None]),
         ("x, NULL::unknown FROM a", ["d", None]),
+        pytest.param("x FROM a" + "".join(f" LEFT JOIN a a{i} USING (x)" for i in range(550)), ["d"], id="long chain"),
     ],
 )
 def test_the_domains_of_the_columns_of_a_view(con, query, expected):

@@ -144,26 +144,31 @@ def _conflict(one: Source, other: Source) -> bool:
 
 @lazy_dataclass()
 class Visible:
-    """A column that ``*`` and unqualified names see: of a source, or merged by USING."""
+    """A column that ``*`` and unqualified names see: of a source, or merged by USING.
+
+    Attributes:
+        leftmost: the first of the columns that a chain of joins has merged into it.
+        mixes_domains: those columns differ in their domains, so it has none.
+    """
 
     name: str
     source: Source | None
     index: int
     merged: Expr | None = None
-    sides: tuple[Visible, Visible] | None = None
+    leftmost: Visible | None = None
+    mixes_domains: bool = False
 
     def domain(self) -> Domain | None:
-        """The column's domain. One that USING merges has it only if both `sides` do."""
-        if self.sides is not None:
-            left, right = (side.domain() for side in self.sides)
-            return left if left == right else None
+        """The column's domain."""
+        if self.leftmost is not None:
+            return None if self.mixes_domains else self.leftmost.domain()
         return None if self.source is None else self.source.domain(self.index)
 
     def expr(self) -> Expr:
         """The column's current expression."""
         if self.merged is not None:
-            if self.sides is not None:
-                self.sides[0].expr()  # This counts as a reference to the query of the join.
+            if self.leftmost is not None:
+                self.leftmost.expr()  # This counts as a reference to the query of the join.
             return self.merged
         assert self.source is not None
         return self.source.column(self.index)

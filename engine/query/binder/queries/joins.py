@@ -117,7 +117,8 @@ class JoinBinder:
             a, b = self._common_column(node, left, name, "left"), self._common_column(node, right, name, "right")
             require_built_in(binder, "=", a.expr(), b.expr())
             conditions.append(operators.comparison(self._context, node, "==", a.expr(), b.expr()))
-            merged.append(replace(self._merged(node, a, b), sides=(a, b)))
+            column = self._merged(node, a, b)
+            merged.append(replace(column, leftmost=a.leftmost or a, mixes_domains=a.domain() != b.domain()))
             if log is not None:
                 log.joins[node.start] += [referent(self._scope, side) for side in (a, b)]
             left = [v for v in left if v is not a]
