@@ -414,23 +414,22 @@ class SequenceValues:
                 if in_cluster and self.has_versions and new.id not in self._versions:
                     self._versions[new.id] = 0
                     self._increments.pop(new.id, None)
-                if _STEPPING(old) != _STEPPING(new):
+                if steps_differ := _STEPPING(old) != _STEPPING(new):
                     self._adapt(old, new, in_cluster=in_cluster)
-                if new.id not in self._upcoming and old.start != new.start:
-                    self.keep_start(old, new)
+                self.adapt_position(old, new, has_new_step=steps_differ and (self.has_versions or not in_cluster))
 
     def _adapt(self, old: Sequence, new: Sequence, *, in_cluster: bool) -> None:
         self._kept.pop(new.id, None)
         self._generations.pop(new.id, None)
         if in_cluster:
             self._adapt_block(old, new)
-        if self.has_versions or not in_cluster:
-            self.adapt_position(old, new)
 
     @overridable
-    def keep_start(self, old: Sequence, new: Sequence) -> None:
-        """A new START WITH applies only to RESTART."""
-        if new.minimum <= old.start <= new.maximum:
+    def adapt_position(self, old: Sequence, new: Sequence, *, has_new_step: bool) -> None:
+        """A new increment applies to the next value. A new START WITH applies only to RESTART."""
+        if has_new_step:
+            self._apply_increment(old, new)
+        if new.id not in self._upcoming and old.start != new.start and new.minimum <= old.start <= new.maximum:
             self._upcoming[new.id], self._increments[new.id] = old.start, UNUSED
 
     def _adapt_block(self, old: Sequence, new: Sequence) -> None:
@@ -449,8 +448,7 @@ class SequenceValues:
             moved = range(block.reserved[-1], block.reserved[-1] + new.increment, new.increment)
             self._blocks[new.id] = _Block(iter(values), BLOCK, moved, values[-1])
 
-    @overridable
-    def adapt_position(self, old: Sequence, new: Sequence) -> None:
+    def _apply_increment(self, old: Sequence, new: Sequence) -> None:
         upcoming, increment = self._upcoming.get(new.id, old.start), self._increments.get(new.id)
         if increment is None:
             # The next value may have been set without a last one, so a smaller increment must not move it back.

@@ -67,8 +67,8 @@ def _kept_bounds(_: AnyFunction, old: Sequence, sql_type: SqlType, increment: in
     return new_low if old.minimum == low else old.minimum, new_high if old.maximum == high else old.maximum
 
 
-@LEVEL_1.replaces(SequenceValues.adapt_position, SequenceValues.keep_start)
-def _keep_position(*_: Any) -> None:
+@LEVEL_1.replaces(SequenceValues.adapt_position)
+def _keep_position(*_: Any, has_new_step: bool) -> None:
     """A new increment applies after the next value, and a new start moves an unused sequence."""
 
 
