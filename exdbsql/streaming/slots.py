@@ -47,7 +47,7 @@ class SessionSlots:
 
     def __init__(self, session: Session, users: Mapping[Session, "SessionSlots"]) -> None:
         self.session, self._users, self._engine = session, users, session.engine
-        self._locks, self._database = session.coordination, session.coordination.database
+        self._locks, self._database = session.coordination, session.database
         self.keeper = self._database.system_keeper.slots
         self.held: dict[str, int] = {}
         self.progress: dict[str, object] = {}

@@ -179,7 +179,7 @@ def referenced_key(dictionary: Dictionary, key: ForeignKey) -> str | None:
 def _foreign_key_edges(dictionary: Dictionary, own: Ref, key: ForeignKey) -> Edges:
     """A foreign key uses the oldest matching key. The first constraint, or else any index, can take its place.
 
-    REFERENCES without columns means the primary key whatever its age, and keys from before level 4 have no known age.
+    REFERENCES without columns means the primary key whatever its age, and only `keeps_history` records an age.
     """
     yield from _belongs_to(own, own.name, key.columns) + _to_columns(own, key.parent, key.parent_columns)
     names = matching_keys(dictionary, dictionary.tables[key.parent], key.parent_columns)

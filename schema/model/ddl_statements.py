@@ -33,8 +33,8 @@ class DdlStatement:
     Attributes:
         role: executes the statement and owns what it creates.
         keeps_oids: whether it maintains `Dictionary.oids`. Otherwise a rename changes the OID of its object.
-        keeps_history: whether it also records label renames and the order of unique keys there. That needs feature
-            level 4. Definitions that each node derives by itself have no history, so that all releases agree on them.
+        keeps_history: whether it also records label renames and the order of unique keys there. Definitions that
+            each node derives by itself have no history, so that all nodes agree on them.
         only: the name of the table has ONLY.
         is_step: it is part of a larger statement, which deals with the other tables of a partition tree.
     """

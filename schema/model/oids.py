@@ -74,7 +74,7 @@ class Oids:
     def spellings(self, enum: SqlType | None) -> list[tuple[str, ...]]:
         """The labels of an enum type: now, and with more and more of its renames undone. Other types have none.
 
-        Renames below feature level 4 are not listed, but the seeds still tell the first name of each label.
+        Renames without `keeps_history` are not listed, but the seeds still tell the first name of each label.
         """
         if enum is None or enum.labels is None:
             return []
