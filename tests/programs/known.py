@@ -68,7 +68,7 @@ def definition_parsed_under_new_type(d):
 @known
 def retyped_beside_an_equal_overload(d):
     """PostgreSQL parses a check again, and fails if a newer overload fits as well. Here the call keeps its function."""
-    is_ambiguous = d.expected.sqlstate == "42725" and d.expected.message.startswith("function public.")
+    is_ambiguous = d.expected.sqlstate == "42725" and re.match(r"function \w+\.", d.expected.message)
     return is_ambiguous and not d.actual.sqlstate and re.fullmatch(r"ALTER TABLE \S+ ALTER \w+ TYPE \w+", d.statement)
 
 
