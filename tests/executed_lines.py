@@ -18,7 +18,7 @@ def counting_lines():
         if frame.f_code.co_qualname == "PersistentMap.get":  # A small map takes a shorter branch. Count the longer one.
             lines["PersistentMap.get"] += 6
             return None
-        lines[frame.f_code.co_qualname] += "changed_keys" not in frame.f_code.co_qualname
+        lines[frame.f_code.co_qualname] += "PersistentMap._compare" not in frame.f_code.co_qualname
         return count
 
     # The load of the machine decides which statements are slow. Tracing does not see the built-in that replaces their log.

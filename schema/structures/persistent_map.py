@@ -27,13 +27,15 @@ _ABSENT: Final[Any] = object()
 class PersistentMap(Mapping[K, V]):
     """An immutable mapping. A change costs about the same at any size; the first iteration sorts the entries."""
 
-    __slots__ = ("_flat", "_next", "_root", "_size")
+    __slots__ = ("_compared", "_flat", "_identity", "_next", "_root", "_size")
 
     def __init__(self, items: Mapping[K, V] | Iterable[tuple[K, V]] = ()) -> None:
         flat = dict(items.items() if isinstance(items, PersistentMap) else items)
         self._flat: dict[K, V] | None = flat  # The only storage of a small map, and a cache for a large one.
         self._root: _Root = []  # empty in a small map
         self._size = self._next = len(flat)
+        self._identity = object()  # Another map can hold it without keeping the entries in memory.
+        self._compared: tuple[object, list[K]] | None = None
         if len(flat) > _SMALL:
             self._root = [[{} for _ in _SLOTS] for _ in _SLOTS]
             for position, (key, value) in enumerate(flat.items()):
@@ -162,15 +164,22 @@ class PersistentMap(Mapping[K, V]):
             size += len(leaf)
         made: PersistentMap[K, V] = object.__new__(PersistentMap)
         made._flat, made._root, made._size, made._next = None, root, size, position
+        made._identity, made._compared = object(), None
         return made
 
     def changed_keys(self, other: "PersistentMap[K, V]") -> list[K]:
         """The keys that `other` has lost, and then those that it has gained or given another object as value.
 
-        Both groups are in their order of insertion.
+        Both groups are in their order of insertion. `other` keeps the last answer, which many steps of DDL need.
         """
         if other is self:
             return []
+        compared = other._compared
+        if compared is None or compared[0] is not self._identity:
+            compared = other._compared = self._identity, self._compare(other)
+        return compared[1].copy()
+
+    def _compare(self, other: "PersistentMap[K, V]") -> list[K]:
         if not self._root or not other._root:
             old, new = self._ordered(), other._ordered()
             lost = [key for key in old if key not in new]

@@ -26,6 +26,10 @@ def test_every_version_equals_a_dict_with_the_same_edits(keys):
     for made, expected in versions:
         assert len(made) == len(expected)
         assert list(made.items()) == list(expected.items())
+        for _ in range(2):  # The answer for another map, or a caller's change of it, must not come back.
+            changed = versions[0][0].changed_keys(made)
+            assert changed == list(expected)
+            changed.clear()
 
 
 def test_a_missing_key_raises_key_error():
