@@ -221,7 +221,7 @@ def _after_own_ddl(own: Table, definitions: DefinitionChange, made: Dictionary) 
 def _applies_to(base: Dictionary, resolved: ResolvedDdl) -> bool:
     """After a restart, an in-doubt commit may have other starting definitions than those that its mappings read."""
     with suppress(Error):
-        resolved.delta.preconditions.check(base, {}, {})
+        resolved.delta.preconditions().check(base, {}, {})
         return True
     return False
 

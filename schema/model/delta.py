@@ -5,8 +5,9 @@ SQL. It conflicts only with concurrent changes of related objects (:mod:`exdbsql
 sequences and roles get the next free IDs of the later dictionary, as if the statements had run on it.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import field
+from functools import cache
 from typing import Any, NamedTuple
 
 from exdbsql.schema.errors import ConflictError, ProgrammingError, ProtocolError
@@ -37,6 +38,7 @@ class Delta:
     """A change of a dictionary.
 
     Attributes:
+        preconditions: computes them on its first call. Only a log and a later dictionary need them.
         ids: the IDs that the origin gave to tables and sequences, including those that it dropped again.
         role_ids: the same for roles.
         versions: by how much the version grows, at least 1.
@@ -44,7 +46,7 @@ class Delta:
     """
 
     writes: tuple[Write, ...]
-    preconditions: Preconditions
+    preconditions: Callable[[], Preconditions]
     ids: range
     role_ids: range
     versions: int
@@ -59,7 +61,7 @@ class Applied(NamedTuple):
 
 
 def delta_between(
-    before: Dictionary, after: Dictionary, *, roles: Iterable[str] = (), relations: Iterable[str] = ()
+    before: Dictionary, after: Dictionary, *, roles: Collection[str] = (), relations: Collection[str] = ()
 ) -> Delta:
     """The delta that turns `before` into `after`.
 
@@ -77,7 +79,7 @@ def delta_between(
     references = after.references.terms
     return Delta(
         tuple(Write(part, key, new, references.get((part, key), ())) for part, key, _, new in changes),
-        preconditions_of(before, after, changes, roles, relations),
+        cache(lambda: preconditions_of(before, after, changes, roles, relations)),
         range(before.next_table_id, after.next_table_id),
         range(before.access.next_role_id, after.access.next_role_id),
         max(after.version - before.version, 1),
@@ -98,7 +100,7 @@ def apply_deltas(dictionary: Dictionary, deltas: Iterable[Delta]) -> list[Applie
     for delta in deltas:
         result = delta.origin[1] if delta.origin is not None and delta.origin[0] is dictionary else None
         if result is None:
-            delta.preconditions.check(dictionary, ids, role_ids)
+            delta.preconditions().check(dictionary, ids, role_ids)
         ids = ids | {number: dictionary.next_table_id + i for i, number in enumerate(delta.ids)}
         role_ids |= {number: dictionary.access.next_role_id + i for i, number in enumerate(delta.role_ids)}
         before = dictionary
@@ -150,7 +152,7 @@ def delta_to_wire(delta: Delta) -> list[Any]:
     """The delta as lists of plain values. It can contain password verifiers, so it must not reach a client."""
     tables = [write.value for write in delta.writes if write.part == "tables" and write.value is not None]
     types = {made.name: made for table in tables for made in map(user_type, table.columns) if made is not None}
-    conditions = delta.preconditions
+    conditions = delta.preconditions()
     return [
         list(map(type_to_wire, types.values())),
         [
@@ -171,16 +173,17 @@ def delta_from_wire(packed: Any) -> Delta:
     try:
         listed_types, writes, facts, dependents, rights, ids, role_ids, versions = packed
         types = {made.name: made for made in map(type_from_wire, listed_types)}
+        conditions = Preconditions(
+            {tuple(term): (int(number), bytes(digest)) for term, number, digest in facts},
+            {tuple(term): frozenset(digests) for term, digests in dependents},
+            {(role, ObjectKey(kind, name)): frozenset(held) for role, kind, name, held in rights},
+        )
         return Delta(
             tuple(
                 Write(part, key_from_wire(part, key), value_from_wire(part, value, types), tuple(map(tuple, terms)))
                 for part, key, value, terms in writes
             ),
-            Preconditions(
-                {tuple(term): (int(number), bytes(digest)) for term, number, digest in facts},
-                {tuple(term): frozenset(digests) for term, digests in dependents},
-                {(role, ObjectKey(kind, name)): frozenset(held) for role, kind, name, held in rights},
-            ),
+            lambda: conditions,
             range(*ids),
             range(*role_ids),
             int(versions),
