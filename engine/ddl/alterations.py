@@ -9,7 +9,6 @@ volatile CHECK such as ``expires > now()`` is evaluated only by a statement that
 """
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -30,6 +29,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded, expanded_column
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Check, Column, Table
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values import date_style, input_clock
 from exdbsql.schema.values.date_style import ISO_LITERALS, ISO_ONLY, DateStyle
@@ -213,7 +213,7 @@ def first_values(
     parts: list[tuple[str | int, SqlType]] = [(_first_value(column), column.type) for column in added]
     values = compiler().change_function(old, Definitions(before, _NO_TABLES), parts, [column.name for column in added])
     alone = replace(new, columns=added, primary_key=None, uniques=(), checks=checks, foreign_keys=())
-    accepted = compiler().row_functions(alone, Definitions(made, _NO_TABLES)).accepted
+    accepted = compiler().accepted_function(alone, Definitions(made, _NO_TABLES))
 
     def first_row(row: Row) -> Row:
         return accepted(values(row, transaction), transaction)

@@ -10,7 +10,6 @@ a table with own writes, and any change of values in a *large* table, whose comp
 """
 
 from collections.abc import Callable, Collection, Iterable
-from dataclasses import replace
 from functools import partial
 from operator import is_not, itemgetter
 from typing import TYPE_CHECKING
@@ -69,6 +68,7 @@ from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import REPLICATED, Check, ForeignKey, IndexDef, Table
 from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.wider_types import includes, relaxes_limit
 from exdbsql.schema.versioning.overrides import active_overrides, overridable

@@ -4,11 +4,11 @@ A column that a map of IDs lacks has its name as its ID.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping
-from dataclasses import replace
 
 from exdbsql.engine.txn.resolved_ddl import TableChange
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.persistent_map import PersistentMap
 
 ColumnIds = PersistentMap[int, Mapping[str, object]]

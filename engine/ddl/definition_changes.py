@@ -1,7 +1,6 @@
 """Classifies table changes: whether they need a rebuild, and whether all nodes would reach the same outcome."""
 
 from collections.abc import Collection
-from dataclasses import replace
 
 from exdbsql.engine.txn.rebuilds import unique_definitions
 from exdbsql.schema.errors import DdlNotSupportedError
@@ -19,6 +18,7 @@ from exdbsql.schema.model.ddl_statements import (
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import Column, IndexDef, Table
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.nested_types import converts_to
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType

@@ -9,7 +9,6 @@ It shares the certification history and keeps the dots of a DISTRIBUTED table. B
 
 from collections import Counter
 from collections.abc import Callable, Mapping
-from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -34,6 +33,7 @@ from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED, IndexDef, Table, UniqueKey
 from exdbsql.schema.sqlstate import EXCLUSION_VIOLATION, UNIQUE_VIOLATION
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.nested_types import converts_to
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.wider_types import includes
