@@ -49,7 +49,7 @@ def prepare_statements(
         IntegrityError: existing rows do not fit the new definitions.
         DdlNotSupportedError: `in_log`, and the outcome depends on rows that other nodes do not have.
     """
-    run = _Run(database, SchemaChange(database.dictionary, dict(database.tables_by_id), []), written, in_log)
+    run = _Run(database, SchemaChange(database.dictionary, database.tables_by_id, []), written, in_log)
     try:
         for statement in list(statements):
             for step, made in single_steps(run.change.made, statement):
@@ -89,12 +89,11 @@ class _Run:
         for _, table in sorted(tables.items()):  # in the same order on every node
             old = before.table_by_id(table.id)
             if old is None:
-                store = stores[table.id] = new_store(self.database, table)
+                store = self.change.put(table.id, new_store(self.database, table))
                 self.change.indexes[store] = indexes_for(store, table, made)
             else:
                 self._alter(statement, old, made, table)
-        for one in ids - {table.id for table in tables.values()}:
-            del stores[one]
+        self.change.stores = self.change.stores.without(ids - {table.id for table in tables.values()})
         self.change.made = made
         self.change.sequences.update({one: (at, True) for one, at in restarted_by(statement, made).items()})
 
@@ -130,7 +129,7 @@ class _Run:
             ):
                 raise refuse_computed_values(table) if rows_differ else rows_without_values(table.name)
             anew = rebuilt(store, table, made, rows, database.head[0] + 1, change, may_fail=may_fail)
-            self.change.stores[table.id] = anew
+            self.change.put(table.id, anew)
             self.change.rebuilt_tables[store] = anew, change
         else:
             known = self.change.indexes.get(store)

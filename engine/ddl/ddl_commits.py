@@ -57,6 +57,7 @@ from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.persistent_map import PersistentMap
 
 _ROUNDS: Final = 3
 """How often a standalone commit catches up with other writers before it does so under the commit lock."""
@@ -258,7 +259,7 @@ def prepare_with_ddl(
         resolved,
         catalog.base,
         catalog.dictionary,
-        catalog.own.keys() - catalog.shared.keys() if local else (),
+        {one for one in catalog.own if one not in catalog.shared} if local else (),
         transaction.given_values.renumber,
     )
     write_set = write_set_of(replicated, transaction.position, guarded, waivers_of(transaction, REPLICATED))
@@ -303,7 +304,7 @@ def _check_growth(database: EngineState, catalog: PrivateCatalog, changes: Chang
 class _PreparedTables:
     """What certification looks at: the tables as they would be."""
 
-    tables_by_id: dict[int, StoredTable]
+    tables_by_id: PersistentMap[int, StoredTable]
     certification: CertificationHistory
     links: ForeignKeyGraph
 

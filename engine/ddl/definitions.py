@@ -59,7 +59,7 @@ class SchemaOwner(Protocol):
     tables: PersistentMap[str, StoredTable]
     in_force: Definitions | None
     after_schema_change: Callable[[Definitions], None]
-    tables_by_id: dict[int, StoredTable]
+    tables_by_id: PersistentMap[int, StoredTable]
     head: tuple[int, int]
     memory_limit: int | None
     memory_used: int
@@ -100,7 +100,7 @@ class SchemaChange:
     """
 
     made: Dictionary
-    stores: dict[int, StoredTable]
+    stores: PersistentMap[int, StoredTable]
     touched: list[int]
     indexes: dict[StoredTable, dict[str, Index]] = field(default_factory=dict)
     rebuilt_tables: dict[StoredTable, tuple[StoredTable, RowChange | None]] = field(default_factory=dict)
@@ -110,6 +110,11 @@ class SchemaChange:
     links: ForeignKeyGraph = NO_LINKS
     dropped: set[StoredTable] = field(default_factory=set)
     added: set[StoredTable] = field(default_factory=set)
+
+    def put(self, table_id: int, store: StoredTable) -> StoredTable:
+        """Set the store of a table, and return it."""
+        self.stores = self.stores.set(table_id, store)
+        return store
 
     def link(self, database: SchemaOwner, *, afresh: bool = False) -> None:
         """Complete the change once it has its stores. `afresh` is for ids that may mean other tables than before.
@@ -147,7 +152,8 @@ def adopt(database: SchemaOwner, made: Dictionary, *, rows: Callable[[], None] |
         return
     complete_installation(database)
     touched = sorted({*database.tables_by_id, *(table.id for table in made.tables.values())} - SYSTEM_TABLES.keys())
-    schema_change = SchemaChange(made, {one: database.tables_by_id[one] for one in SYSTEM_TABLES}, touched)
+    system = PersistentMap({one: database.tables_by_id[one] for one in SYSTEM_TABLES})
+    schema_change = SchemaChange(made, system, touched)
     if rows is not None:
         _convert_node_local(database, schema_change)
     for table in made.tables.values():
@@ -156,7 +162,7 @@ def adopt(database: SchemaOwner, made: Dictionary, *, rows: Callable[[], None] |
             store = schema_change.stores.get(table.id) or _taken_over(database, made, table)
         elif store is None or store.definition != table:
             store = new_store(database, table)
-        schema_change.stores[table.id] = store
+        schema_change.put(table.id, store)
         may_fail = rows is None or table.kind is TableKind.REPLICATED
         schema_change.indexes[store] = indexes_for(store, table, made, may_fail=may_fail)
     schema_change.link(database, afresh=True)
@@ -169,7 +175,7 @@ def _convert_node_local(database: SchemaOwner, schema_change: SchemaChange) -> N
     found, doubtful = successors(own, database.dictionary, schema_change.made, database.head[0] + 1)
     database.on_doubtful_rows(database.dictionary, doubtful)
     for table_id, (former, store, match) in found.items():
-        schema_change.stores[table_id] = store
+        schema_change.put(table_id, store)
         if store is not former:
             schema_change.rebuilt_tables[former] = store, match.change
     kept_dots = {one.store.distributed for one in found.values()}

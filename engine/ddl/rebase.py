@@ -30,6 +30,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import changed_entries, parts_of, with_entries
 from exdbsql.schema.model.preconditions import preconditions_of
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.structures.persistent_map import PersistentMap
 
 _ID_GAP: Final = 2**16
 """The ids that an open transaction leaves to others, once both have created tables or sequences."""
@@ -53,7 +54,7 @@ def _merged(database: EngineState, transaction: Transaction, catalog: PrivateCat
     if first_id == next_id:
         first_id = next_id = base.next_table_id
     touched = {table.id for pair in changed_tables(catalog.base, base) for table in pair if table is not None}
-    touched |= {table_id for table_id, _ in shared.items() ^ catalog.shared.items()}
+    touched.update(catalog.shared.changed_keys(shared))
     if first_id < base.next_table_id or any(
         one in catalog.own or catalog.base.table_by_id(one) != catalog.dictionary.table_by_id(one) for one in touched
     ):
@@ -137,7 +138,7 @@ def rebase(database: EngineState, transaction: Transaction, catalog: PrivateCata
 
 
 def _own_tables(
-    catalog: PrivateCatalog, made: Dictionary, shared: dict[int, StoredTable]
+    catalog: PrivateCatalog, made: Dictionary, shared: PersistentMap[int, StoredTable]
 ) -> dict[int, tuple[Table, StoredTable]]:
     """The private tables with their definitions in `made`, by their ids there."""
     tables = {}

@@ -123,7 +123,7 @@ class _Preparation:
         """Return the tables after the commit's DDL. A later call finds the builds of an earlier one."""
         database, transaction = self._database, self._transaction
         with database.commit_lock:
-            tables = SchemaChange(database.dictionary, database.tables_by_id.copy(), [], links=database.links)
+            tables = SchemaChange(database.dictionary, database.tables_by_id, [], links=database.links)
             checked, outdated = tables.stores.items() if self.has_spilled else (), set(self._outdated_copies())
             committed = {one: (store, None if one in outdated else rules_of(store)) for one, store in checked}
             known = Known(self._outline.waivers, database.head[0], committed)
@@ -295,7 +295,7 @@ def _alter_tables(
     is_origin: bool,
 ) -> None:
     """Ask `builder` for all that `prepare_schema_change` will need, and put the results into `tables`."""
-    dictionary, stores = tables.made, tables.stores
+    dictionary = tables.made
     applied = apply_delta(dictionary, resolved.delta)
     made = tables.made = applied.dictionary
     changed = {table.id for pair in changed_tables(dictionary, made) for table in pair if table is not None}
@@ -307,7 +307,7 @@ def _alter_tables(
         return is_origin and has_new_index_keys(old, made, change)
 
     for change in resolved.tables:
-        old, table = stores.get(change.table_id), made.table_by_id(change.table_id)
+        old, table = tables.stores.get(change.table_id), made.table_by_id(change.table_id)
         if old is not None and table is not None:
             if not change.is_emptied:
                 finish_conversion(database, old)
@@ -315,13 +315,13 @@ def _alter_tables(
             if database.in_cluster and table.kind is not REPLICATED:
                 keys = as_unlogged(keys)
             store, indexes = altered_store(database, old, dictionary, table, made, change, keys, builder, verifies)
-            stores[table.id], tables.indexes[store] = store, indexes
+            tables.indexes[tables.put(table.id, store)] = indexes
 
 
 def _add_created_tables(database: EngineState, tables: SchemaChange) -> None:
     for table in filter(None, map(tables.made.table_by_id, tables.touched)):
         if table.id not in tables.stores:
-            store = tables.stores[table.id] = new_store(database, table)
+            store = tables.put(table.id, new_store(database, table))
             tables.indexes[store] = indexes_for(store, table, tables.made)
 
 

@@ -56,18 +56,18 @@ def prepare_schema_change(
     touched = sorted(changed | changes.keys())
     layouts = layouts_after(database.dictionary, made, resolved, touched) if database.records_layouts else NO_LAYOUTS
     made = with_column_ids(database.dictionary, replace(made, layouts=layouts), changes, touched)
-    schema_change = SchemaChange(made, database.tables_by_id.copy(), touched, sequences=sequences, ids=ids)
+    schema_change = SchemaChange(made, database.tables_by_id, touched, sequences=sequences, ids=ids)
     for table_id in touched:
         old, table = database.tables_by_id.get(table_id), made.table_by_id(table_id)
         if old is not None and old.kind is TableKind.DISTRIBUTED:
             complete_installation(database)
         if table is None:
-            schema_change.stores.pop(table_id, None)
+            schema_change.stores = schema_change.stores.without([table_id])
         elif old is None:
-            store = schema_change.stores[table_id] = new_store(database, table)
+            store = schema_change.put(table_id, new_store(database, table))
             schema_change.indexes[store] = indexes_for(store, table, made)
         elif not needs_rows(table):
-            schema_change.stores[table_id] = rebuilt(old, table, made, {}, 0)
+            schema_change.put(table_id, rebuilt(old, table, made, {}, 0))
         else:
             change = changes.get(table_id) or TableChange(table_id)
             _alter(database, schema_change, old, table, change, written, builder or Builder(), verifies)
@@ -99,7 +99,7 @@ def _alter(
     if store is old:
         schema_change.indexes[old] = indexes
         return
-    schema_change.stores[table.id] = store
+    schema_change.put(table.id, store)
     # Below feature level 3, all nodes reset the dots of new keys.
     if (database.in_cluster and database.records_layouts) or not change.has_new_keys:
         carry_dots(old, store)

@@ -16,6 +16,7 @@ from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.structures.persistent_map import PersistentMap
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -49,7 +50,7 @@ class PrivateCatalog:
 
     base: Dictionary
     dictionary: Dictionary
-    shared: Mapping[int, StoredTable] = field(default_factory=dict)
+    shared: PersistentMap[int, StoredTable] = field(default_factory=PersistentMap)
     own: Mapping[int, StoredTable] = field(default_factory=dict)
     altered: Mapping[int, AlteredTable] = field(default_factory=dict)
     steps: tuple[DdlStatement, ...] = ()

@@ -42,6 +42,7 @@ from exdbsql.engine.txn.write_set import TableWrites, WriteSet
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.sqlstate import SNAPSHOT_TOO_OLD
+from exdbsql.schema.structures.persistent_map import PersistentMap
 
 WINDOW: Final = 100_000
 """Log positions that certification remembers (W of R3); the same on all nodes, so part of the protocol."""
@@ -63,7 +64,7 @@ Remembered = tuple[int, int, int, Touched, Sequence[Key]]
 class CertifiedTables(Protocol):
     """The database state that certification reads."""
 
-    tables_by_id: dict[int, StoredTable]
+    tables_by_id: PersistentMap[int, StoredTable]
     certification: "CertificationHistory"
     links: ForeignKeyGraph
 

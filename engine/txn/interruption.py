@@ -12,6 +12,7 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.staged_batch import apply_spilled, is_ingested
 from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.schema.structures.persistent_map import PersistentMap
 
 
 class Publisher(Protocol):
@@ -20,7 +21,7 @@ class Publisher(Protocol):
     head: tuple[int, int]
     unpruned: dict[StoredTable, None]
     memory_used: int
-    tables_by_id: dict[int, StoredTable]
+    tables_by_id: PersistentMap[int, StoredTable]
 
     def record_late_dots(self) -> int: ...
 

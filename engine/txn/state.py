@@ -142,9 +142,9 @@ class EngineState:
         self.tables: PersistentMap[str, StoredTable] = PersistentMap()
         self.row_counts = RowCountsByDatabase()
         self.in_force: Definitions | None = Definitions(self.dictionary, self.tables)
-        self.tables_by_id = {
-            one.id: new_table(one, 1, sized=memory_limit is not None) for one in SYSTEM_TABLES.values()
-        }
+        self.tables_by_id = PersistentMap(
+            {one.id: new_table(one, 1, sized=memory_limit is not None) for one in SYSTEM_TABLES.values()}
+        )
         self.name = ""
         self.links = ForeignKeyGraph(uses_casts=lambda: self.has_level_4())
         self.code = SchemaCode({}, NO_LINKS)
