@@ -26,6 +26,7 @@ _TABLE_FORMS: Final[dict[str, Callable[[Table], bool]]] = {
     "the strict_conflicts parameter of a table": lambda table: table.strict_conflicts,
     "the on_error parameter of a table": lambda table: table.on_error != "abort",
     "the counters parameter of a table": lambda table: bool(table.counters),
+    "the INCLUDE of a key": lambda table: any(key.include for key in table.unique_keys),
     "a virtual generated column": lambda table: any(one.is_virtual for one in table.columns),
     "a bpchar column that keeps its padding": lambda table: any(one.keeps_padding for one in table.columns),
 }

@@ -54,6 +54,6 @@ STARTUP_SPELLINGS: Final = STARTUP.overrides()
 PUBLISHER_SPELLINGS: Final = Overrides(
     {one: old for one, old in STARTUP_SPELLINGS.functions.items() if one is not read_ddl}
 )
-"""No release loaded a start-up schema that creates a publication, so there REPLICA IDENTITY can take effect."""
+"""No release loaded a start-up schema that creates a publication, so there no clause is skipped."""
 
 register_fallback(LEVEL_1_RULES)

@@ -9,8 +9,8 @@ from exdbsql.engine.query.bound.explicit import casts_select
 from exdbsql.engine.query.bound.literals import date_edits, marked_names
 from exdbsql.schema.changes.alter_changes import with_typed_constants
 from exdbsql.schema.changes.composite_changes import require_no_constructors
-from exdbsql.schema.changes.replica_identity import ignoring_identities
 from exdbsql.schema.changes.routine_changes import with_former_calls
+from exdbsql.schema.changes.skipped_clauses import without_skipped_clauses
 from exdbsql.schema.ddl.parser import read_ddl
 from exdbsql.schema.ddl.resolution import is_contested
 from exdbsql.schema.lexer.tokens import scan
@@ -25,8 +25,8 @@ from exdbsql.schema.types.sql_types import SqlType
 
 
 @STARTUP.replaces(read_ddl)
-def _ignored_identity(current: AnyFunction, reader: object) -> object:
-    return ignoring_identities(current(reader))
+def _skipped_clauses(current: AnyFunction, reader: object) -> object:
+    return without_skipped_clauses(current(reader))
 
 
 @STARTUP.replaces(is_contested)

@@ -51,7 +51,11 @@ _IGNORED_COMMAND: Final = re.compile(
 _CONNECT: Final = re.compile(r"\\(c|connect)\b")
 _DATABASE_STATEMENTS: Final = frozenset((verb, "DATABASE") for verb in ("CREATE", "DROP", "ALTER"))
 _PUBLICATION: Final = re.compile("publication", re.IGNORECASE)
-_IDENTITY: Final = re.compile(r"replica\s+identity\s+(full|nothing|using)", re.IGNORECASE)
+_SKIPPED: Final = {
+    "REPLICA IDENTITY": r"replica\s+identity\s+(full|nothing|using)",
+    "the INCLUDE of a key": r"\b(unique|distinct|key)\s*\([^()]*\)\s*include\b",
+    "COMMENT ON SCHEMA public": r'comment\s+on\s+schema\s+"?public\b',
+}
 _COPY_LINE: Final = re.compile(r", line (\d+)")
 
 
@@ -86,8 +90,8 @@ def load_startup_schema(source: str | Path) -> Dictionary:
         if _PUBLICATION.search(text) and _creates_publication(text):
             with running_startup_schema(PUBLISHER_SPELLINGS):
                 return _load(text, source, None)
-        if _IDENTITY.search(text):
-            log.warning("start-up schema: REPLICA IDENTITY has no effect, because the schema creates no publication")
+        for clause in (clause for clause, pattern in _SKIPPED.items() if re.search(pattern, text, re.IGNORECASE)):
+            log.warning("start-up schema: %s has no effect, because the schema creates no publication", clause)
         # A schema that feature level 1 accepts must give the same definitions as in all earlier releases.
         with suppress(Error):
             return _load(text, source, STARTUP_RULES)

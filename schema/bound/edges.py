@@ -149,7 +149,8 @@ def _table_edges(dictionary: Dictionary, table: Table) -> Edges:
         yield from _belongs_to(own, name, columns) + _to_columns(own, name, columns)
     for unique in table.unique_keys:
         own = Ref("constraint", name, unique.name)
-        yield from (*_belongs_to(own, name, unique.columns), Edge(Ref("relation", unique.name), own, INTERNAL))
+        yield from _belongs_to(own, name, unique.columns + unique.include)
+        yield Edge(Ref("relation", unique.name), own, INTERNAL)
     for key in table.foreign_keys:
         yield from _foreign_key_edges(dictionary, Ref("constraint", name, key.name), key)
     yield from (Edge(Ref("column", name, one), Ref("relation", name), INTERNAL) for one in key_columns(table))

@@ -22,6 +22,7 @@ def key_of_index(dictionary: Dictionary, table: Table, action: UseIndex) -> AddC
         action.initially_deferred,
         nulls_not_distinct=index.nulls_not_distinct and not action.primary,
         is_primary=action.primary and action.deferrable,
+        include=index.include if action.keeps_include else (),
     )
     return AddConstraint(key, action.primary)
 

@@ -17,6 +17,7 @@ from exdbsql.schema.changes.type_rules import (
 )
 from exdbsql.schema.changes.uses import views_reading
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.object_errors import (
@@ -145,11 +146,12 @@ def no_effect(dictionary: Dictionary, stmt: ddl.NoEffect) -> Dictionary:
 
 
 def comment_on(dictionary: Dictionary, stmt: ddl.CommentOn) -> Dictionary:
-    """The dictionary with the comment set, or taken away."""
+    """The dictionary with the comment set or removed. An empty text hides the built-in comment on public."""
     if not dictionary.has_object(stmt.key):
         refuse_system_relation(stmt.key.name, "a comment on")
         raise _nothing_to_comment(dictionary, stmt.key)
-    return with_entry(dictionary, "comments", stmt.key, stmt.text)
+    is_public = stmt.key.kind == "SCHEMA" and bare_name(stmt.key.name) == PUBLIC_SCHEMA
+    return with_entry(dictionary, "comments", stmt.key, stmt.text or ("" if is_public else None))
 
 
 def _nothing_to_comment(dictionary: Dictionary, key: CommentKey) -> ProgrammingError:

@@ -127,6 +127,8 @@ class _ColumnRename(NamedTuple):
     def in_constraint(self, one: UniqueKey | Check | ForeignKey) -> UniqueKey | Check | ForeignKey:
         if isinstance(one, ForeignKey):
             one = replace(one, on_delete_columns=self.names(one.on_delete_columns))
+        elif isinstance(one, UniqueKey):
+            one = replace(one, include=self.names(one.include))
         return one if isinstance(one, Check) else replace(one, columns=self.names(one.columns))
 
     def in_table(self, table: Table) -> Table:

@@ -10,14 +10,12 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.entries import with_entry
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import split_name
-from exdbsql.schema.model.ddl_actions import SetReplicaIdentity, StorageSetting
-from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
+from exdbsql.schema.model.ddl_actions import SetReplicaIdentity
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.object_errors import wrong_kind
 from exdbsql.schema.model.publications import DEFAULT_IDENTITY, ReplicaIdentity
 from exdbsql.schema.model.published import replica_identity
 from exdbsql.schema.model.table import Table
-from exdbsql.schema.structures.copies import replace
 
 
 def set_replica_identity(dictionary: Dictionary, table: Table, action: SetReplicaIdentity) -> Dictionary:
@@ -41,14 +39,6 @@ def _without_index(dictionary: Dictionary, table: Table, flaw: Error) -> Diction
     if any(split_name(one)[0] == split_name(table.name)[0] for one in dictionary.publications):
         raise flaw
     return set_replica_identity(dictionary, table, SetReplicaIdentity("i", None))
-
-
-def ignoring_identities(statement: DdlStatement) -> DdlStatement:
-    """The statement in which REPLICA IDENTITY has no effect. One without that action is returned itself."""
-    if not isinstance(statement, AlterTable) or SetReplicaIdentity not in map(type, statement.actions):
-        return statement
-    new = (StorageSetting(index=one.index) if type(one) is SetReplicaIdentity else one for one in statement.actions)
-    return replace(statement, actions=tuple(new))
 
 
 def _flaws(dictionary: Dictionary, table: Table, name: str) -> Iterator[Error]:

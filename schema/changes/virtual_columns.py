@@ -31,7 +31,7 @@ def check_virtual_columns(before: Dictionary, made: Dictionary) -> None:
 
 def _keys(table: Table, dictionary: Dictionary) -> Iterator[tuple[str, tuple[str, ...]]]:
     for key in table.unique_keys:
-        yield "primary keys" if key == table.declared_primary_key else "unique constraints", key.columns
+        yield "primary keys" if key == table.declared_primary_key else "unique constraints", key.columns + key.include
     for reference in table.foreign_keys:
         yield "foreign key constraints", reference.columns
     for index in dictionary.indexes_of(table.name):

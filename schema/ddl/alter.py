@@ -121,7 +121,7 @@ def _read_add_constraint(reader: UtilityReader, table: str) -> actions.AlterActi
         raise reader.error(expected="FOREIGN KEY or NOT NULL")
     if draft.not_null:
         return _add_not_null(reader, draft)
-    action = replace(constraints_of(reader, draft)[0], include=tuple(name for name, _ in draft.included))
+    action = constraints_of(reader, draft)[0]
     token = reader.token()
     if not reader.accept("not", "valid"):
         return action

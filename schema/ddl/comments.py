@@ -4,7 +4,7 @@ from exdbsql.schema.ddl.names import read_relation_name
 from exdbsql.schema.ddl.routine_names import ROUTINE_KINDS, read_routine_name
 from exdbsql.schema.ddl.triggers import read_trigger_name
 from exdbsql.schema.ddl.unsupported import unsupported_object
-from exdbsql.schema.model.ddl_statements import CommentOn, CommentOnRoutine, CommentOnTrigger, DdlStatement, NoEffect
+from exdbsql.schema.model.ddl_statements import CommentOn, CommentOnRoutine, CommentOnTrigger, DdlStatement
 from exdbsql.schema.model.table import CommentKey
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.utility_reader import UtilityReader
@@ -17,11 +17,6 @@ def read_comment(reader: UtilityReader) -> DdlStatement | None:
     if not reader.accept("comment"):
         return None
     reader.expect("on")
-    target = tuple(token.value for token in (reader.token(), reader.token(1)) if token is not None)
-    if target == ("schema", "public") and reader.accept("schema"):
-        reader.name()
-        read_comment_text(reader)
-        return NoEffect("COMMENT")
     if kind := reader.accept_one_of(*ROUTINE_KINDS):
         return CommentOnRoutine(read_routine_name(reader, kind), read_comment_text(reader))
     if reader.accept("trigger"):

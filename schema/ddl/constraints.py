@@ -41,7 +41,7 @@ class TableDraft:
     Attributes:
         checks: name, and the offsets between which the expression stands.
         key_columns: of each key of the table, the columns and their offsets.
-        included: the INCLUDE columns of keys, which must exist and are not stored.
+        included: the INCLUDE columns of keys, with their offsets.
         constraint_names: those that were written, keys and checks.
         generated: of each generated column, its name and the offsets between which the expression stands.
         sequences: of each serial or identity column, its name and the options of its sequence.
@@ -122,9 +122,10 @@ def _read_table_key(reader: UtilityReader, draft: TableDraft, name: str, *, prim
     nulls_equal = not primary and _read_nulls_not_distinct(reader)
     parts = read_located_columns(reader)
     draft.key_columns.append(parts)
-    if reader.accept("include"):
-        draft.included += read_located_columns(reader)
-    key = UniqueKey(name, tuple(column for column, _ in parts), *_read_key_options(reader), nulls_equal)
+    included = read_located_columns(reader) if reader.accept("include") else []
+    draft.included += included
+    columns, include = (tuple(column for column, _ in one) for one in (parts, included))
+    key = UniqueKey(name, columns, *_read_key_options(reader), nulls_equal, include=include)
     with reader.locating(at):
         draft.add_key(key, primary=primary)
 

@@ -38,13 +38,14 @@ class AddConstraint(AlterAction):
 
 @lazy_dataclass(frozen=True)
 class UseIndex(AlterAction):
-    """``ADD [CONSTRAINT name] {PRIMARY KEY | UNIQUE} USING INDEX index``."""
+    """``ADD [CONSTRAINT name] {PRIMARY KEY | UNIQUE} USING INDEX index``. With `keeps_include`, the key gets its INCLUDE."""
 
     name: str
     index: str
     primary: bool
     deferrable: bool
     initially_deferred: bool
+    keeps_include: bool = field(default=True, compare=False)
 
 
 @lazy_dataclass(frozen=True)

@@ -129,7 +129,7 @@ def _code(made: Definitions) -> dict[str, str]:
 
 
 def _key(key: UniqueKey | None) -> str:
-    return f"{key.name} ({', '.join(key.columns)})" if key else "none"
+    return unique_key_sql(key, primary=True).replace("PRIMARY KEY", key.name, 1) if key else "none"
 
 
 def _describe(column: Column) -> str:

@@ -311,7 +311,8 @@ def _constraint_lines(table: Table) -> list[str]:
 def unique_key_sql(key: UniqueKey, *, primary: bool) -> str:
     """``PRIMARY KEY (columns)`` or ``UNIQUE (columns)``, and what is not the usual about it."""
     kind = "PRIMARY KEY" if primary else "UNIQUE NULLS NOT DISTINCT" if key.nulls_not_distinct else "UNIQUE"
-    return f"{kind} ({quote_names(key.columns)}){timing_sql(key)}"
+    include = f" INCLUDE ({quote_names(key.include)})" if key.include else ""
+    return f"{kind} ({quote_names(key.columns)}){include}{timing_sql(key)}"
 
 
 def timing_sql(key: UniqueKey | ForeignKey) -> str:

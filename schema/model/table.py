@@ -94,6 +94,7 @@ class UniqueKey:
         initially_deferred: whether it waits unless SET CONSTRAINTS says otherwise.
         nulls_not_distinct: NULLs count as equal.
         is_primary: a deferrable PRIMARY KEY. It cannot identify rows, because it allows temporary duplicates.
+        include: the columns after INCLUDE. The key is dropped with any of them.
     """
 
     name: str
@@ -102,6 +103,12 @@ class UniqueKey:
     initially_deferred: bool = False
     nulls_not_distinct: bool = False
     is_primary: bool = False
+    include: tuple[str, ...] = ()
+
+    def as_index(self, table: str) -> "IndexDef":
+        """The index that the catalogs show for it."""
+        columns, nulls_equal = tuple(map(IndexColumn, self.columns)), self.nulls_not_distinct
+        return IndexDef(self.name, table, columns, True, include=self.include, nulls_not_distinct=nulls_equal)
 
 
 @lazy_dataclass(frozen=True)

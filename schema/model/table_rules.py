@@ -93,6 +93,8 @@ def complete_table(table: Table, taken: Container[str]) -> Table:
         types[column.name] = column.type
     for key in table.unique_keys:
         _check_key(key.columns, types)
+        for name in key.include:
+            require_key_column(name, types, ())
     _check_policy(table)
     check_counters(table)
     primary = table.declared_primary_key.columns if table.declared_primary_key else ()

@@ -54,8 +54,8 @@ def table_to_wire(table: Table) -> list[Any]:
         table.name,
         table.kind.value,
         [column_to_wire(column) for column in table.columns],
-        fields_to_wire(table.primary_key) if table.primary_key else None,
-        [fields_to_wire(key) for key in table.uniques],
+        _constraint_to_wire(table.primary_key) if table.primary_key else None,
+        [_constraint_to_wire(key) for key in table.uniques],
         [_constraint_to_wire(check) for check in table.checks],
         [_constraint_to_wire(key) for key in table.foreign_keys],
         *(() if table.query is None and is_plain else (table.query, table.is_populated)),
@@ -114,8 +114,8 @@ def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
         name=require_text(name),
         kind=TableKind(kind),
         columns=tuple(_column_from_wire(column, types) for column in columns),
-        primary_key=None if primary_key is None else from_wire(UniqueKey, primary_key),
-        uniques=tuple(from_wire(UniqueKey, key) for key in uniques),
+        primary_key=None if primary_key is None else _constraints_from_wire(UniqueKey, [primary_key])[0],
+        uniques=_constraints_from_wire(UniqueKey, uniques),
         checks=_constraints_from_wire(Check, checks),
         foreign_keys=_constraints_from_wire(ForeignKey, foreign_keys),
         query=_or_none(query),
@@ -188,14 +188,16 @@ def view_from_wire(packed: Any) -> View:
     return from_wire(View, [name, query, columns, False, *(options or ("", ()))])
 
 
-def _constraint_to_wire(constraint: Check | ForeignKey) -> list[Any]:
-    """Only NOT VALID has the last field, so that a valid constraint keeps its shorter form."""
+def _constraint_to_wire(constraint: UniqueKey | Check | ForeignKey) -> list[Any]:
+    """Only NOT VALID and INCLUDE have the last field, so that other constraints keep their shorter form."""
     packed = fields_to_wire(constraint)
-    return packed[:-1] if constraint.is_valid else packed
+    is_long = constraint.include if isinstance(constraint, UniqueKey) else not constraint.is_valid
+    return packed if is_long else packed[:-1]
 
 
-def _constraints_from_wire(kind: type[Check | ForeignKey], packed: Any) -> tuple[Any, ...]:
-    return tuple(from_wire(kind, one if len(one) == len(kind.__match_args__) else [*one, True]) for one in packed)
+def _constraints_from_wire(kind: type[UniqueKey | Check | ForeignKey], packed: Any) -> tuple[Any, ...]:
+    last = () if kind is UniqueKey else True
+    return tuple(from_wire(kind, one if len(one) == len(kind.__match_args__) else [*one, last]) for one in packed)
 
 
 def column_to_wire(column: Column) -> list[Any]:

@@ -38,6 +38,13 @@ NAMESAKES = (
 GRANTS = "GRANT DELETE, UPDATE (n) ON t TO ann, pg_monitor", "GRANT pg_read_all_data TO ann"
 GRANTED = """SELECT has_table_privilege('ann', 't', 'DELETE'), has_column_privilege('ann', 't', 'n', 'UPDATE'),
     has_table_privilege('ann', 't', 'SELECT')"""
+SKIPPED = (
+    "CREATE TABLE {0} (a int, b int, PRIMARY KEY (a) INCLUDE (b))",
+    "CREATE UNIQUE INDEX {0}_i ON {0} (b) INCLUDE (a)",
+    "ALTER TABLE {0} ADD UNIQUE USING INDEX {0}_i, ADD UNIQUE (a) INCLUDE (b)",
+    "COMMENT ON SCHEMA public IS '{0}'",
+)
+KEPT = "SELECT count(*), obj_description('public'::regnamespace) FROM pg_index WHERE indnatts > indnkeyatts"
 FULL, IDENTITY = "ALTER TABLE t REPLICA IDENTITY FULL", "SELECT relreplident FROM pg_class WHERE oid = 't'::regclass"
 
 
@@ -46,7 +53,9 @@ def test_they_are_refused_beside_the_release_and_work_after_the_upgrade(tmp_path
     cluster = released.MixedCluster(tmp_path)
     cluster.commit, cluster.upgraded = released.LEVEL_3_COMMIT, {0, 1}
     cluster.initialize(
-        loopback.free_ports(6).start, SCHEMA + ";".join(("CREATE ROLE ann", *GRANTS, FULL)), is_disk=True
+        loopback.free_ports(6).start,
+        SCHEMA + ";".join(("CREATE ROLE ann", *GRANTS, FULL, *SKIPPED)).format("first"),
+        is_disk=True,
     )
 
     def run(node, *statements):
@@ -69,6 +78,8 @@ def test_they_are_refused_beside_the_release_and_work_after_the_upgrade(tmp_path
         run(0, "ALTER TABLE g ALTER b SET EXPRESSION AS (-a), ADD at timestamp DEFAULT 'now()'")
         assert run(2, "INSERT INTO g VALUES (2)", "SELECT sum(b), count(DISTINCT at) FROM g") == [(-3, 1)]
         assert run(0, *GRANTS, GRANTED) == run(2, GRANTED) == [(True, False, False)]
+        run(0, *(one.format("second") for one in SKIPPED))
+        assert run(0, KEPT) == run(2, KEPT) == [(0, "standard public schema")]
         run(0, *NAMESAKES)
         assert run(2, "TABLE horizons", "TABLE own") == [(1, 2)]
         assert run(0, "ALTER TABLE extent ALTER seen TYPE time USING seen::time", "TABLE extent") == run(
@@ -78,6 +89,8 @@ def test_they_are_refused_beside_the_release_and_work_after_the_upgrade(tmp_path
         assert run(0, FULL, IDENTITY) == [("d",)]
         run(0, "ALTER CLUSTER UPGRADE", *NEWER, FULL, *GRANTS)
         assert run(2, GRANTED) == [(True, True, True)]
+        run(0, *(one.format("third") for one in SKIPPED))
+        assert run(2, KEPT) == [(3, "third")]
         assert run(2, IDENTITY) == [("f",)]
         assert run(2, "TABLE v UNION TABLE namesakes") == [(1,)]
     finally:
@@ -85,15 +98,19 @@ def test_they_are_refused_beside_the_release_and_work_after_the_upgrade(tmp_path
 
 
 @pytest.mark.slow
-def test_the_released_driver_reads_points_and_virtual_columns():
+@pytest.mark.parametrize(
+    "columns",
+    ["at point, x int GENERATED ALWAYS AS (at[0])", "at text, x int DEFAULT 1, PRIMARY KEY (x) INCLUDE (at)"],
+)
+def test_the_released_driver_reads_newer_tables(columns):
     script = "c = exdbsql.connect(sys.argv[1]); print(list(c.execute('TABLE t')), *c._session.dictionary().tables)"
     with Database("exdb", Engine(exdbsql.load_dictionary(""))) as database:
         service = SqlService(database, Address("127.0.0.1", 0))
         service.start()
         try:
             with exdbsql.connect(url := f"exdb://{service.address}/") as con:
-                con.execute("CREATE TABLE t (at point, x int GENERATED ALWAYS AS (at[0]))")
-                con.execute("INSERT INTO t VALUES ('1,2')")
+                con.execute(f"CREATE TABLE t ({columns})")
+                con.execute("INSERT INTO t VALUES ('(1,2)')")
             assert released.run(script, url, commit=released.LEVEL_3_COMMIT).strip() == "[('(1,2)', 1)] t"
         finally:
             service.stop()

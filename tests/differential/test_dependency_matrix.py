@@ -278,3 +278,12 @@ def test_statistics_objects_and_operators_depend_on_their_owner(con):
     run(con, "CREATE STATISTICS s ON a, b FROM t; CREATE OPERATOR !# (RIGHTARG = int, FUNCTION = f)")
     owned = "SELECT pg_describe_object(classid, objid, 0) FROM pg_shdepend WHERE refobjid = 'matrix_owner'::regrole"
     assert sorted(con.execute(owned)) == [("operator !#(NONE,integer)",), ("statistics object s",)]
+
+
+def test_an_attached_key_is_dropped_only_with_that_of_its_parent():
+    with exdbsql.connect() as con:
+        run(con, "CREATE TABLE p (a int, b int, c int, PRIMARY KEY (a) INCLUDE (b)) PARTITION BY LIST (a)")
+        run(con, "CREATE TABLE q (LIKE p, PRIMARY KEY (a) INCLUDE (c)); ALTER TABLE p ATTACH PARTITION q DEFAULT")
+        for column, expected in (("c", [("p_pkey",), ("q_pkey",)]), ("b", [])):
+            con.execute(f"ALTER TABLE p DROP {column}")
+            assert sorted(con.execute("SELECT conname FROM pg_constraint WHERE contype = 'p'")) == expected

@@ -173,7 +173,6 @@ TRUE = {
     "definitions": [
         "CREATE VIEW v AS SELECT * FROM t; UPDATE v SET a = 'y'; SELECT a = 'y' FROM t",
         "CREATE DOMAIN d AS int; SELECT pg_typeof(1::d) = 'integer'::regtype",
-        "COMMENT ON SCHEMA public IS 'x'; SELECT obj_description('public'::regnamespace) IS DISTINCT FROM 'x'",
     ],
     "catalogs": [
         "SELECT count(*) = 0 FROM pg_attribute WHERE attrelid = 't'::regclass AND attnum < 0",

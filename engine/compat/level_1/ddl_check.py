@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from exdbsql.engine.compat import allow_list
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
-from exdbsql.schema.changes.replica_identity import ignoring_identities
+from exdbsql.schema.changes.skipped_clauses import without_skipped_clauses
 from exdbsql.schema.ddl import alter, constraints, parser
 from exdbsql.schema.lexer.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.model import table_rules
@@ -55,7 +55,7 @@ def shape(tokens: list[Token]) -> str:
 @LEVEL_1.replaces(parser.read_ddl)
 def _read_ddl(current: AnyFunction, reader: UtilityReader) -> DdlStatement:
     start = reader.start
-    statement = ignoring_identities(current(reader))
+    statement = without_skipped_clauses(current(reader))
     if isinstance(statement, AlterIndex) and statement.options:
         return NoEffect("ALTER INDEX", None if statement.if_exists else statement.name)
     text = reader.slice(start, reader.end)

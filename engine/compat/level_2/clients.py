@@ -5,6 +5,7 @@ from typing import Any
 
 from exdbsql.engine.compat.level_2.gate import value_forms
 from exdbsql.engine.compat.level_2.inventory import unknown_fields
+from exdbsql.schema.changes.skipped_clauses import without_includes
 from exdbsql.schema.dictionary_wire import visible_parts_to_wire
 from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.model.conflict_policy import NO_POLICY
@@ -33,7 +34,8 @@ def dictionary_for_client(dictionary: Dictionary) -> dict[str, Any]:
         if any(is_newer):
             newer[part] = packed[part]
             packed[part] = [group for group, hides in zip(newer[part], is_newer, strict=True) if not hides]
-    key = "newest" if forms & {"Column.is_virtual", "type point", "type box"} else "newer"  # Level 3 reads "newer".
+    is_newest = forms & {"Column.is_virtual", "UniqueKey.include", "type point", "type box"}
+    key = "newest" if is_newest else "newer"  # Level 3 reads "newer".
     return {**packed, key: newer} if newer else packed
 
 
@@ -83,7 +85,7 @@ def _simple_table(table: Table) -> Table:
         for one in table.columns
     )
     return replace(
-        table,
+        without_includes(table),
         columns=tuple(replace(one, is_virtual=False) for one in columns),
         storage="auto",
         on_conflict=NO_POLICY,

@@ -280,7 +280,8 @@ def descriptions(source: CatalogSource) -> dict[Address, str]:
     """All comments."""
     found = {(oids.CATALOGS["pg_namespace"], source.namespace_oid("public"), 0): "standard public schema"}
     found[oids.CATALOGS["pg_extension"], oids.PLPGSQL_EXTENSION, 0] = oids.LANGUAGES["plpgsql"][1]
-    return found | {at: text for ref, text in _commented(source) if text and (at := address_of(source, ref))}
+    found |= {at: text for ref, text in _commented(source) if text is not None and (at := address_of(source, ref))}
+    return {at: text for at, text in found.items() if text}
 
 
 def pg_description(source: CatalogSource) -> Rows:

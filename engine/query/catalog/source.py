@@ -13,7 +13,7 @@ from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, is_te
 from exdbsql.schema.model.extensions import Extension
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names
-from exdbsql.schema.model.table import Column, ForeignKey, IndexColumn, IndexDef, Sequence, Table, View
+from exdbsql.schema.model.table import Column, ForeignKey, IndexDef, Sequence, Table, View
 from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import Domain
@@ -237,12 +237,7 @@ class CatalogSource(ABC):
         return {name: self._indexes_of(table) for name, table in self.tables.items()}
 
     def _indexes_of(self, table: Table) -> list[IndexDef]:
-        return [
-            IndexDef(
-                k.name, table.name, tuple(map(IndexColumn, k.columns)), True, nulls_not_distinct=k.nulls_not_distinct
-            )
-            for k in table.unique_keys
-        ] + self.dictionary.indexes_of(table.name)
+        return [key.as_index(table.name) for key in table.unique_keys] + self.dictionary.indexes_of(table.name)
 
     @cached_property
     def indexes(self) -> dict[str, IndexDef]:

@@ -23,7 +23,7 @@ from exdbsql.engine.ddl.table_locks import (
 from exdbsql.engine.ddl.temporary import for_temporary, split_by_sort
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.changes.ownership import authorize_ddl
-from exdbsql.schema.changes.replica_identity import ignoring_identities
+from exdbsql.schema.changes.skipped_clauses import without_skipped_clauses
 from exdbsql.schema.errors import ConflictError, Error, NotSupportedError, OperationalError
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name
 from exdbsql.schema.model.ddl_statements import (
@@ -106,12 +106,13 @@ def _warn_of_node_local_tables(session: CommandSession, name: str) -> None:
 
 
 def _for_feature_level(session: CommandSession, statement: DdlStatement) -> DdlStatement:
-    """Earlier releases accept and ignore REPLICA IDENTITY, so it must neither fail nor activate level 4."""
-    ignoring = ignoring_identities(statement)
-    if ignoring is statement or session.engine.has_level_4() or session.dictionary.publications:
+    """Earlier releases accept and ignore some clauses, so these must neither fail nor activate level 4."""
+    if session.engine.has_level_4() or session.dictionary.publications:
         return statement
-    session.notice("WARNING: REPLICA IDENTITY has no effect below feature level 4")
-    return ignoring
+    if (reduced := without_skipped_clauses(statement)) != statement:
+        clauses = "REPLICA IDENTITY, the INCLUDE of a key, and COMMENT ON SCHEMA public"
+        session.notice(f"WARNING: {clauses} have no effect below feature level 4")
+    return reduced
 
 
 def _cancellably(session: CommandSession, work: Callable[[Transaction], None], transaction: Transaction) -> None:

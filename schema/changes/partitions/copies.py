@@ -6,6 +6,7 @@ An equivalent index or foreign key that a partition already has becomes the copy
 from typing import TypeAlias
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.changes.entries import with_entry
 from exdbsql.schema.changes.partitions.steps import Steps
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name, sibling_name
@@ -17,7 +18,8 @@ from exdbsql.schema.model.object_errors import wrong_kind
 from exdbsql.schema.model.partition_members import table_of_index
 from exdbsql.schema.model.partition_tree import copy_of, is_valid_index, original_of
 from exdbsql.schema.model.partitions import Copy, CopyKind
-from exdbsql.schema.model.table import ForeignKey, IndexColumn, IndexDef, UniqueKey
+from exdbsql.schema.model.table import ForeignKey, IndexDef, UniqueKey
+from exdbsql.schema.model.table_rules import with_constraints
 from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.threads.recursion import recursive
@@ -70,10 +72,11 @@ def copy_member(steps: Steps, parent: str, member: Member, name: str, role: str 
 
 
 def _implements(candidate: Member, member: Member) -> bool:
-    """A constraint can implement a unique index, but not the reverse."""
+    """A constraint can implement a unique index, but not the reverse. `_record` adapts its INCLUDE."""
+    if isinstance(candidate, UniqueKey) and isinstance(member, UniqueKey):  # Either may have had its INCLUDE skipped.
+        candidate = replace(candidate, include=member.include)
     if isinstance(member, IndexDef) and isinstance(candidate, UniqueKey) and not candidate.deferrable:
-        columns = tuple(map(IndexColumn, candidate.columns))
-        candidate = IndexDef("", "", columns, unique=True, nulls_not_distinct=candidate.nulls_not_distinct)
+        candidate = (candidate if member.include else replace(candidate, include=())).as_index("")
     return _anonymous(candidate) == _anonymous(member)
 
 
@@ -82,6 +85,10 @@ def _anonymous(member: Member) -> Member:
 
 
 def _record(steps: Steps, name: str, copy: Member, original: Member) -> None:
+    if isinstance(copy, UniqueKey) and not isinstance(original, ForeignKey):  # DROP COLUMN must drop both or neither.
+        adapted = replace(copy, include=original.include)
+        table = with_constraints(steps.table(name), lambda one: adapted if one == copy else one)
+        steps.record(with_entry(steps.dictionary, "tables", name, table))
     place = steps.table(name).partition_of
     assert place is not None
     added = Copy(_kind_of(copy), bare_name(copy.name), bare_name(original.name))

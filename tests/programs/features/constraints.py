@@ -35,7 +35,8 @@ def add_key(g):
     columns = [column for column in table.columns if column in chosen or column.is_partition_key]
     kind = "UNIQUE" if any(column.is_unique for column in table.columns) else "PRIMARY KEY"
     deferred = g.maybe(" DEFERRABLE INITIALLY DEFERRED", 0.2)
-    return f"ALTER TABLE {table} ADD CONSTRAINT {g.name('k')} {kind} ({listed(columns)}){deferred}"
+    include = g.maybe(f" INCLUDE ({g.column(table)})", 0.3) if table.kind == "r" else ""
+    return f"ALTER TABLE {table} ADD CONSTRAINT {g.name('k')} {kind} ({listed(columns)}){include}{deferred}"
 
 
 @feature(1)

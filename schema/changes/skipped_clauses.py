@@ -1,0 +1,43 @@
+"""Removes what release 0.3.0 accepted and did not store: REPLICA IDENTITY, a key's INCLUDE and the comment on public."""
+
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name
+from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, SetReplicaIdentity, StorageSetting, UseIndex
+from exdbsql.schema.model.ddl_statements import (
+    AlterTable,
+    CommentOn,
+    CreatePartition,
+    CreateTable,
+    DdlStatement,
+    NoEffect,
+)
+from exdbsql.schema.model.table import Table, UniqueKey
+from exdbsql.schema.model.table_rules import with_constraints
+from exdbsql.schema.structures.copies import replace
+
+
+def without_skipped_clauses(statement: DdlStatement) -> DdlStatement:
+    """The statement with the effect that it had in the release. The names in those clauses must still exist."""
+    match statement:
+        case AlterTable() | CreatePartition():
+            return replace(statement, actions=tuple(map(_released_action, statement.actions)))
+        case CreateTable(table):
+            return replace(statement, table=without_includes(table))
+        case CommentOn(key) if key.kind == "SCHEMA" and bare_name(key.name) == PUBLIC_SCHEMA:
+            return NoEffect("COMMENT", role=statement.role)
+    return statement
+
+
+def without_includes(table: Table) -> Table:
+    """The table whose keys have no INCLUDE."""
+    return with_constraints(table, lambda one: replace(one, include=()) if isinstance(one, UniqueKey) else one)
+
+
+def _released_action(action: AlterAction) -> AlterAction:
+    match action:
+        case SetReplicaIdentity():
+            return StorageSetting(index=action.index)
+        case AddConstraint(UniqueKey() as key) if key.include:
+            return replace(action, constraint=replace(key, include=()), include=key.include)
+        case UseIndex():
+            return replace(action, keeps_include=False)
+    return action
