@@ -16,7 +16,9 @@ from exdbsql.schema.model.dependencies import Member, declared_members
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.extensions import mentioned_extensions, providers
+from exdbsql.schema.model.oids import TO_PRIMARY_KEY
 from exdbsql.schema.model.partition_members import key_columns
+from exdbsql.schema.model.partition_tree import original_of
 from exdbsql.schema.model.refs import Ref, routine_ref
 from exdbsql.schema.model.routine_lookup import difference_function, support_calls, support_functions
 from exdbsql.schema.model.routine_types import user_type_name
@@ -171,21 +173,23 @@ def creation_rank(dictionary: Dictionary, key: str) -> int:
     return int(suffixes[-1]) if suffixes and suffixes[-1].isdecimal() else 0
 
 
-def referenced_key(dictionary: Dictionary, key: ForeignKey) -> str | None:
-    """The oldest unique key that a foreign key can use."""
+def referenced_key(dictionary: Dictionary, table: str, key: ForeignKey) -> str | None:
+    """The unique key that a foreign key uses: the oldest that matches, or the primary key if it listed no columns."""
     names = matching_keys(dictionary, dictionary.tables[key.parent], key.parent_columns)
+    owner, name = dictionary.tables[table], key.name
+    while len(names) > 1 and owner.partition_of and (original := original_of(owner, name, "foreign key")):
+        owner, name = dictionary.tables[owner.partition_of.parent], original
+    if TO_PRIMARY_KEY in dictionary.oid_of.seed(*dictionary.oid_of.constraint_key(owner.name, name)):
+        names = names[:1]
     return min(names, key=partial(creation_rank, dictionary), default=None)
 
 
 def _foreign_key_edges(dictionary: Dictionary, own: Ref, key: ForeignKey) -> Edges:
-    """A foreign key uses the oldest matching key. The first constraint, or else any index, can take its place.
-
-    REFERENCES without columns means the primary key whatever its age, and only `keeps_history` records an age.
-    """
+    """If a foreign key uses an index, the first matching constraint, or else any index, can take its place."""
     yield from _belongs_to(own, own.name, key.columns) + _to_columns(own, key.parent, key.parent_columns)
     names = matching_keys(dictionary, dictionary.tables[key.parent], key.parent_columns)
-    if names and names[0] not in dictionary.indexes:
-        names = [one for one in names if one in (names[0], referenced_key(dictionary, key))]
+    if names and names[0] not in dictionary.indexes and (used := referenced_key(dictionary, own.name, key)):
+        names = [names[0], used] if used in dictionary.indexes else [used]
     serving = tuple(Ref("relation", one) for one in names)
     yield from (Edge(own, one, substitutes=serving) for one in serving)
 

@@ -5,8 +5,9 @@
 3. The seed of a dropped object is removed.
 4. An enum type keeps the list of its label renames. That tells its former versions from other types of its name.
 5. The seed of a new unique key ends with a higher number than those of the keys on the same columns.
+6. The seed of a new foreign key has `TO_PRIMARY_KEY` if it lists no columns and the primary key has such a number.
 
-Rules 4 and 5 apply only with `DdlStatement.keeps_history`.
+Rules 4 to 6 apply only with `DdlStatement.keeps_history`.
 """
 
 from collections.abc import Callable, Iterator
@@ -14,10 +15,16 @@ from typing import Any, Final
 
 from exdbsql.schema.bound.edges import creation_rank, matching_keys
 from exdbsql.schema.lexer.stored_names import bare_name, split_name
-from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
+from exdbsql.schema.model.ddl_statements import (
+    AlterTable,
+    CreatePartition,
+    CreateTable,
+    DdlStatement,
+    added_foreign_keys,
+)
 from exdbsql.schema.model.delta import sharing_oid
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.oids import LABEL_RENAMES, Oids, SeedKey, relations_of, seed_term
+from exdbsql.schema.model.oids import LABEL_RENAMES, TO_PRIMARY_KEY, Oids, SeedKey, relations_of, seed_term
 from exdbsql.schema.model.partition_members import table_of_index
 from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.structures.copies import replace
@@ -55,8 +62,34 @@ def with_seeds(before: Dictionary, made: Dictionary, statement: DdlStatement) ->
         for key in sorted(added.keys() - former.keys()):
             if rank := _rank_among_keys(before, made, key) if statement.keeps_history else 0:
                 made = _edited(made, {key: f"{key.name}\0{rank}"})
-            while _is_taken(made, key):
-                made = _edited(made, {key: f"{made.oid_of.seed(*key)}\0{rank or made.version}"})
+            made = _with_unused_seed(made, key, rank or made.version)
+    if statement.keeps_history and isinstance(statement, AlterTable | CreateTable):
+        return _with_marked_references(made, statement)
+    return made
+
+
+def _with_marked_references(made: Dictionary, statement: AlterTable | CreateTable) -> Dictionary:
+    """Apply rule 6. A key that one statement drops and adds again still has its former seed."""
+    name = statement.table.name if isinstance(statement, CreateTable) else statement.name
+    declared = added_foreign_keys(
+        AlterTable(name, statement.actions) if isinstance(statement, CreatePartition) else statement
+    )
+    stored = list(made.tables[name].foreign_keys) if declared else []
+    for written in reversed(declared):  # The new keys are the last ones of the table.
+        if found := [one for one in stored if (one.columns, one.parent) == (written.columns, written.parent)]:
+            stored.remove(found[-1])
+            key, primary = made.oid_of.constraint_key(name, found[-1].name), made.tables[written.parent].primary_key
+            mark = (
+                TO_PRIMARY_KEY if not written.parent_columns and primary and creation_rank(made, primary.name) else ""
+            )
+            made = _edited(made, {key: made.oid_of.seed(*key).replace(TO_PRIMARY_KEY, "") + mark})
+            made = _with_unused_seed(made, key, made.version)
+    return made
+
+
+def _with_unused_seed(made: Dictionary, key: SeedKey, suffix: int) -> Dictionary:
+    while _is_taken(made, key):
+        made = _edited(made, {key: f"{made.oid_of.seed(*key)}\0{suffix}"})
     return made
 
 

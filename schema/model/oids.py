@@ -34,6 +34,8 @@ RESERVED_DATABASES: Final = {"template1": 1, "template0": 4, "postgres": 6}
 """The names that exist on every PostgreSQL server. CREATE DATABASE refuses them."""
 LABEL_RENAMES: Final = "label renames"
 """The kind of the entry that lists the new and the old label of each RENAME VALUE of a type, the latest first."""
+TO_PRIMARY_KEY: Final = "\0primary"
+"""Marks the seed of a foreign key that uses a primary key although an older key matches."""
 
 
 class SeedKey(NamedTuple):
@@ -104,6 +106,10 @@ class Oids:
     def constraint(self, owner: str, name: str) -> int:
         """The OID of a constraint of a table or domain."""
         return self.member("constraint", owner, bare_name(name))
+
+    def constraint_key(self, owner: str, name: str) -> SeedKey:
+        """The key of a constraint's seed."""
+        return SeedKey("constraint", self.owner_seed(owner), bare_name(name))
 
     def trigger(self, relation: str, name: str) -> int:
         """The OID of a trigger."""

@@ -243,7 +243,7 @@ def pg_constraint(source: CatalogSource) -> Rows:
                 contype="p" if one == table.declared_primary_key else "u", conindid=source.oid_of.relation(one.name)
             )
             continue
-        index = source.referenced_index(one)
+        index = source.referenced_index(table.name, one)
         yield common | row(
             contype="f", convalidated=one.is_valid, conindid=0 if index is None else source.oid_of.relation(index.name),
             confrelid=source.oid_of.relation(one.parent), confupdtype=_ACTIONS[one.on_update.value],

@@ -266,9 +266,9 @@ class CatalogSource(ABC):
         linked = {name for name, table in self.tables.items() if table.foreign_keys or ("parent", name) in terms}
         return linked | {one.relation for one in self.triggers}
 
-    def referenced_index(self, key: ForeignKey) -> IndexDef | None:
+    def referenced_index(self, table: str, key: ForeignKey) -> IndexDef | None:
         """The unique index that a foreign key refers to."""
-        name = referenced_key(self.dictionary, key)
+        name = referenced_key(self.dictionary, table, key)
         return next((one for one in self._indexes_of(self.dictionary.tables[key.parent]) if one.name == name), None)
 
     def schema(self, stored: str) -> str:

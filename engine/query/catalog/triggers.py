@@ -108,7 +108,7 @@ def pg_trigger(source: CatalogSource) -> Rows:
     """The rows of ``pg_trigger``."""
     for oid, one, function, constraint, key, other in all_triggers(source, Procedures(source)):
         numbers = [source.dictionary.tables[one.relation].column_index(name) + 1 for name in one.columns]
-        index = key and source.referenced_index(key)
+        index = key and source.referenced_index(other if one.relation == key.parent else one.relation, key)
         yield row(
             oid=oid, tgrelid=source.oid_of.relation(one.relation), tgname=one.name, tgfoid=function.oid,
             tgtype=one.for_each_row + _TIMING_BITS[one.timing] + sum(_EVENT_BITS[event] for event in one.events),

@@ -49,15 +49,16 @@ def add_check(g):
 
 @feature(1.5)
 def add_foreign_key(g):
-    parent, key, key_type = g.lookup(
-        "SELECT conrelid::regclass::text, quote_ident(attname), format_type(atttypid, atttypmod)"
+    parent, key, key_type, is_primary = g.lookup(
+        "SELECT conrelid::regclass::text, quote_ident(attname), format_type(atttypid, atttypmod), contype = 'p'"
         " FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND conkey = ARRAY[attnum]"
         " WHERE conrelid >= 16384 AND contype IN ('p', 'u') AND NOT condeferrable"
         " AND NOT pg_is_other_temp_schema(connamespace) AND conname <> 'stock_pkey'"
     )
     table, column = g.table(), g.name("c")
     actions = ["CASCADE", "CASCADE", "SET NULL", "SET NULL", "NO ACTION"]
-    reference = f"REFERENCES {parent} ({key}) ON DELETE {g.choice(actions)} ON UPDATE {g.choice(actions)}"
+    target = parent if is_primary and g.chance(0.5) else f"{parent} ({key})"
+    reference = f"REFERENCES {target} ON DELETE {g.choice(actions)} ON UPDATE {g.choice(actions)}"
     reference += g.maybe(" DEFERRABLE INITIALLY DEFERRED", 0.2)
     is_inline = g.chance(0.5)
     yield f"ALTER TABLE {table} ADD {column} {key_type} {reference if is_inline else ''}"

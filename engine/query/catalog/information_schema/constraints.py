@@ -47,7 +47,7 @@ def key_column_usage(source: CatalogSource) -> Rows:
             if not sees(source, table.name, ON_COLUMNS, column):
                 continue
             within = None
-            if isinstance(key, ForeignKey) and (index := source.referenced_index(key)) is not None:
+            if isinstance(key, ForeignKey) and (index := source.referenced_index(table.name, key)) is not None:
                 within = index.column_names.index(key.parent_columns[position]) + 1
             yield *source.full_name(table.name, key.name), *source.full_name(table.name), column, position + 1, within
 
@@ -75,7 +75,7 @@ def referential_constraints(source: CatalogSource) -> Rows:
     """The foreign keys."""
     for _, table, key in definitions.constraints(source):
         if isinstance(key, ForeignKey) and sees(source, table.name, EXCEPT_SELECT):
-            index = source.referenced_index(key)
+            index = source.referenced_index(table.name, key)
             is_constraint = index is not None and index.name not in source.dictionary.indexes
             unique = source.full_name(index.name) if index and is_constraint else [None] * 3
             rules = "FULL" if key.match_full else "NONE", key.on_update.value, key.on_delete.value
