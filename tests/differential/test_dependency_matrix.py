@@ -261,6 +261,9 @@ def test_a_foreign_key_outlives_a_later_key(con, older, later, layout):
         ("* FROM (WITH w AS (SELECT x::int, 1::d FROM a GROUP BY x ORDER BY x) TABLE w) s", [None, "d"]),
         ("s.* FROM a, LATERAL (SELECT x, x + 1 AS y) s", ["d", None]),
         ("x, NULL::unknown FROM a", ["d", None]),
+        ("x, x AS y, x AS z FROM a UNION SELECT x, 1::e, NULL FROM below", ["d", None, None]),
+        ("x FROM a INTERSECT SELECT 1::d EXCEPT ALL TABLE a ORDER BY 1", ["d"]),
+        ("* FROM (WITH RECURSIVE w AS (TABLE a UNION TABLE w) TABLE w) s", ["d"]),
         pytest.param("x FROM a" + "".join(f" LEFT JOIN a a{i} USING (x)" for i in range(550)), ["d"], id="long chain"),
     ],
 )

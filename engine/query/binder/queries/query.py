@@ -117,7 +117,8 @@ class QueryBinder:
             if selects_label(self.context, left, at, b.type) or selects_label(self.context, right, at, a.type):
                 stand_ins = [Const(c.type or TEXT, c.nullable, None) for c in (a, b)]
             _, target = unify_alternatives(self.context, node, stand_ins, node.op)
-            columns.append(OutputColumn(a.name, target, a.nullable or b.nullable))
+            domain = a.domain if a.domain == b.domain else None
+            columns.append(OutputColumn(a.name, target, a.nullable or b.nullable, domain=domain))
         types = [c.type for c in columns]
         operators.check_keys(self.context, node, () if node.op == "UNION" and node.is_all else types)
         left, right = convert_outputs(self.context, left, types), convert_outputs(self.context, right, types)

@@ -185,10 +185,13 @@ class CommonTables:
         first = [
             replace(c, type=c.type.unconstrained) if c.type and c.type.is_array else c for c in output_columns(base)
         ]
-        columns = self._columns(cte, [replace(c, origin=None, domain=None) for c in first], nullable=True)
+        columns = self._columns(cte, [replace(c, origin=None) for c in first], nullable=True)
         table_rel = self.context.new_rel()
         queries.ctes[cte.name] = CommonTable(number, columns, table_rel, definition=base)
-        step = self._matching(union, cte.name, columns, queries.bind(union.right, parent))
+        bound = queries.bind(union.right, parent)
+        step = self._matching(union, cte.name, columns, bound)
+        pairs = zip(columns, output_columns(bound), strict=True)
+        columns = tuple(a if a.domain == b.domain else replace(a, domain=None) for a, b in pairs)
         return Recursive(number, table_rel, base, step, not union.is_all, columns)
 
     def _checked_union(self, name: str, query: syntax.Query) -> syntax.SetOperation:
