@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from exdbsql.schema.bound.refs import holder_of, named_schemas, spelled_objects
+from exdbsql.schema.bound.refs import holder_of, named_schemas, spelled_objects, user_type_ref
 from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, schema_of, split_name
@@ -23,14 +23,12 @@ from exdbsql.schema.model.refs import Ref, routine_ref
 from exdbsql.schema.model.routine_lookup import difference_function, support_calls, support_functions
 from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.model.stored_texts import StoredText, texts_of
 from exdbsql.schema.model.table import ForeignKey, IndexDef, Table
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import Domain
-from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -130,8 +128,8 @@ def _belongs_to(user: Ref, table: str, columns: Iterable[str]) -> list[Edge]:
 
 def typed_edges(user: Ref, declared: SqlType | None, collation: str | None) -> Edges:
     """The edges to a type and a collation, if they are user-defined."""
-    if declared is not None and is_user_defined(element := declared.element or declared):
-        yield Edge(user, Ref("type", relation_of(element.name), "[]" * (element is not declared)))
+    if declared is not None and (used := user_type_ref(declared)):
+        yield Edge(user, used)
     if collation and not is_collation(collation):
         yield Edge(user, Ref("collation", collation))
 
@@ -146,6 +144,8 @@ def _table_edges(dictionary: Dictionary, table: Table) -> Edges:
             yield from _to_columns(default, name, referenced_columns(column.generated))
         elif column.default:
             yield Edge(default, own, AUTOMATIC)
+        if column.generated or column.default:  # Its value is cast to the domain.
+            yield from typed_edges(default, column.domain, None)
     for check in table.checks:
         own, columns = Ref("constraint", name, check.name), referenced_columns(check.expression)
         yield from _belongs_to(own, name, columns) + _to_columns(own, name, columns)

@@ -10,6 +10,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.policies import Policy
 from exdbsql.schema.model.references import Reference, cast_strings, code_references, string_elements
 from exdbsql.schema.model.refs import Ref, routine_ref
+from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.stored_calls import trees
 from exdbsql.schema.model.stored_texts import StoredText
@@ -17,6 +18,8 @@ from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.syntax.nodes import Cast
 from exdbsql.schema.syntax.tree import find_all
+from exdbsql.schema.types.nested_types import is_user_defined
+from exdbsql.schema.types.sql_types import SqlType
 
 _HOLDERS: Final = {
     **dict.fromkeys(("default", "generated"), "default"),
@@ -28,6 +31,14 @@ _HOLDERS: Final = {
     "policy": "policy",
     "filter": "published_tables",
 }
+
+
+def user_type_ref(declared: SqlType) -> Ref | None:
+    """What a value of a type depends on, unless the type is built in."""
+    element = declared.element or declared
+    return (
+        Ref("type", relation_of(element.name), "[]" * (element is not declared)) if is_user_defined(element) else None
+    )
 
 
 def type_ref(dictionary: Dictionary, name: str) -> Ref:

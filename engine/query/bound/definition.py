@@ -10,7 +10,7 @@ from exdbsql.engine.query.bound.binding import bind_text, column_names, parsed_s
 from exdbsql.engine.query.bound.fixed_columns import fixed_targets, joined_items
 from exdbsql.engine.query.semantics.name_log import Author, NameLog, Referent
 from exdbsql.engine.query.semantics.scope import Source
-from exdbsql.schema.bound.refs import database_of, spelled_objects
+from exdbsql.schema.bound.refs import database_of, spelled_objects, user_type_ref
 from exdbsql.schema.ddl.routine_constants import named_routine
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, sibling_name
@@ -186,12 +186,14 @@ class BoundDefinition:
 
     @overridable
     def resolved_objects(self) -> Iterator[Ref]:
-        """The columns and keys that it uses, and the routines of its constants."""
+        """The columns and keys that it uses, and the routines and types of its constants."""
         unread = set(map(id, self.unread_columns.values()))
         yield from (one.ref for one in self.referents() if one.ref and id(one) not in unread)
         yield from (Ref("relation", name) for name in self.log.keys)
         yield from map(routine_ref, self.named_routines.values())
         yield from (ref for _, ref in self.written)
+        yield from filter(None, map(user_type_ref, self.log.types))
+        yield from (Ref("type", name) for name in self.log.constructors.values())
 
     @cached_property
     def row_stars(self) -> dict[syntax.Node, str]:

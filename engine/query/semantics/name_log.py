@@ -69,6 +69,7 @@ class NameLog:
         calls: the routine, and the declared type for each argument.
         field_calls: the routine of each ``row.name`` that is a call.
         constants: the type as which a string is read.
+        types: those of all untyped values, including NULL.
         constructors: the composite type to which a ROW is converted.
         keys: the primary keys that let GROUP BY omit columns.
         strings: each bound string with its offset, by its identity.
@@ -86,13 +87,15 @@ class NameLog:
     calls: dict[int, tuple[Routine, list[str]]] = field(default_factory=dict)
     field_calls: dict[int, Routine] = field(default_factory=dict)
     constants: dict[int, SqlType] = field(default_factory=dict)
+    types: set[SqlType] = field(default_factory=set)
     constructors: dict[int, str] = field(default_factory=dict)
     keys: set[str] = field(default_factory=set)
     strings: dict[int, tuple[Expr, int]] = field(default_factory=dict)
     inserted: dict[syntax.Node, int] = field(default_factory=dict)
 
     def note_type(self, value: Expr, kind: SqlType) -> None:
-        """Record the type of an untyped value, if it is a string of the text."""
+        """Record the type of an untyped value."""
+        self.types.add(kind)
         if id(value) in self.strings:
             self.constants[self.strings[id(value)][1]] = kind
 
