@@ -4,16 +4,18 @@ import json
 
 import pytest
 
+from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.model.partitions import Bound, Unbounded
 from exdbsql.schema.model.plain_data import fields_to_wire, from_wire, to_wire
 from exdbsql.schema.model.routines import Argument, Routine
 from exdbsql.schema.model.table import Check, Exclusion, ForeignKey, ReferentialAction, Sequence, UniqueKey
+from exdbsql.schema.model.wire import table_to_wire
 from exdbsql.schema.types.sql_types import BIGINT
 
 FORMS = [
     (Check(name="c", expression="a > 0"), ["c", "a > 0", True]),
     (Exclusion(operators=("=",), deferrable=True), [["="], True, False]),
-    (UniqueKey(name="k", columns=("a",), nulls_not_distinct=True), ["k", ["a"], False, False, True, False]),
+    (UniqueKey(name="k", columns=("a",), nulls_not_distinct=True), ["k", ["a"], False, False, True, False, []]),
     (
         ForeignKey(name="f", columns=("a",), parent="p", on_delete=ReferentialAction.SET_NULL, deferrable=True),
         ["f", ["a"], "p", [], "SET NULL", "NO ACTION", [], False, True, False, True],
@@ -41,3 +43,9 @@ def test_stored_form(definition, packed):
 def test_malformed_data_is_refused(packed):
     with pytest.raises((KeyError, TypeError, ValueError)):
         from_wire(Check, packed)
+
+
+def test_only_a_key_with_include_stores_that_field():
+    (statement,) = parse_ddl("CREATE TABLE t (a int PRIMARY KEY, b int UNIQUE, UNIQUE (b) INCLUDE (a))")
+    primary, uniques = table_to_wire(statement.table)[4:6]
+    assert [key[6:] for key in (primary, *uniques)] == [[], [], [["a"]]]
