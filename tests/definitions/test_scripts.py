@@ -79,6 +79,8 @@ def test_across_nodes_that_lag(file: Path) -> None:
         "renamed_labels",
         "publications",
         "ddl_beside_deferred_checks",
+        "included_columns_and_public_comment",
+        "references_to_equal_keys",
     ],
 )
 def test_other_nodes_get_the_result_of_a_transcript(name: str) -> None:
