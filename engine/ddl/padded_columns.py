@@ -31,7 +31,7 @@ def stores_padding(database: EngineState) -> bool:
 def keeping_padding(statement: CreateTable) -> CreateTable:
     """Stop the trimming of bpchar in the columns of a table, except in keys."""
     table = statement.table
-    if statement.exclusions:
+    if statement.exclusions or not any((one.type.element or one.type).trimmed for one in table.columns):
         return statement
     keyed = {name for keys in (table.unique_keys, table.foreign_keys) for key in keys for name in key.columns}
     keyed.update(key_columns(table))

@@ -1,7 +1,6 @@
 """Executes DDL inside an open transaction."""
 
 from collections.abc import Iterable
-from dataclasses import replace
 
 from exdbsql.engine.ddl.own_writes import change_counts, has_client_writes
 from exdbsql.engine.ddl.padded_columns import keeping_padding, stores_padding, trimming_steps
@@ -21,6 +20,7 @@ from exdbsql.schema.model.ddl_statements import (
     DdlStatement,
     DropTable,
 )
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
@@ -41,9 +41,15 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
             transaction.deferral = transaction.deferral.renamed({old: new})
 
 
+def with_history(database: EngineState, statement: DdlStatement) -> DdlStatement:
+    """Set `keeps_history`. An unchanged statement is not copied, because `Dictionary.preview` knows it by identity."""
+    keeps = database.has_level_4() and not in_startup_schema()
+    return statement if statement.keeps_history == keeps else replace(statement, keeps_history=keeps)
+
+
 def _execute(database: EngineState, transaction: Transaction, statement: DdlStatement) -> None:
     temporary, below = transaction.temporary, transaction.below
-    statement = replace(statement, keeps_history=database.has_level_4() and not in_startup_schema())
+    statement = with_history(database, statement)
     if (own := for_temporary(statement, below)) is not None:
         transaction.temporary = execute_temporary(transaction, temporary, _ignoring_padding(own))
         return
@@ -105,5 +111,6 @@ def drop_temporary(transaction: Transaction) -> None:
 
 def _ignoring_padding(statement: DdlStatement) -> DdlStatement:
     if isinstance(statement, CreateIndex) and compiles_current_values():
-        return replace(statement, index=statement.index.with_padding(is_ignored=True))
+        index = statement.index.with_padding(is_ignored=True)
+        return statement if index == statement.index else replace(statement, index=index)
     return statement

@@ -1,10 +1,13 @@
 """The work of a statement does not depend on the number of other objects. Work is counted in lines of Python."""
 
+from unittest.mock import patch
+
 import pytest
 
 from exdbsql.api import load_dictionary
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query import dictionary as dictionary_module
 from exdbsql.replication.replicator import Replication
 from tests.exdbsql.conftest import ModelLog, ModelNode
 from tests.executed_lines import lines_of
@@ -94,6 +97,17 @@ def test_the_work_of_a_statement_does_not_grow_with_the_dictionary(dictionaries,
         if max((large - small).values(), default=0) >= MANY - FEW
     }
     assert grown == {}
+
+
+def test_a_statement_reuses_the_dictionary_that_was_made_to_find_its_locks(database):
+    statements = ["CREATE TABLE m (name text)", "CREATE INDEX ON m (name)", "ALTER TABLE m ADD n int", "DROP TABLE m"]
+    with database.connect() as con:
+        con.autocommit = True
+        con.execute("SET row_locks = 'wait'")
+        for statement in statements:
+            with patch.object(dictionary_module, "apply_ddl", wraps=dictionary_module.apply_ddl) as applied:
+                con.execute(statement)
+            assert applied.call_count == 1, statement
 
 
 @pytest.mark.sampled

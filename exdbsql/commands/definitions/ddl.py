@@ -21,6 +21,7 @@ from exdbsql.engine.ddl.table_locks import (
     sequence_locks,
 )
 from exdbsql.engine.ddl.temporary import for_temporary, split_by_sort
+from exdbsql.engine.ddl.transactional import with_history
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.changes.skipped_clauses import without_skipped_clauses
@@ -84,6 +85,7 @@ def _execute(session: CommandSession, ddl: DdlText, trimming: list[AlterTable]) 
     if is_alone and session.settings.get("read_consistency") == "local":
         session.database.catch_up()  # the statement must see the definitions that other nodes have committed
     statement = with_constant_bound(session, _for_feature_level(session, statement))
+    statement = with_history(session.engine, statement)  # so that it can reuse the preview for its locks
     if session.coordination.waits:
         for one in (*trimming, statement):
             session.lock_tables(*_locks_of(session, one))
