@@ -47,8 +47,9 @@ class ExchangeCalls:
         self._wait_everywhere = wait_everywhere
         self._running: dict[Wait, tuple[str, Callable[[], Progress | None]]] = {}
 
-    def scatter(
+    def ship(
         self,
+        command: str,
         tables: Sequence[str] | None = None,
         nodes: Sequence[int] | None = None,
         timeout: float | None = None,
@@ -56,10 +57,11 @@ class ExchangeCalls:
         wait: Wait | None = None,
         filters: Mapping[str, str] | None = None,
     ) -> ExchangeReport:
-        """Push to these nodes (None: all connected) what they lack of these tables (None: all); all or nothing.
+        """Ship the changes that the receivers lack, all or nothing.
 
         Args:
-            tables, nodes: which.
+            command: "scatter" pushes to the nodes, and "gather" pulls from them.
+            tables, nodes: None means all tables, or all connected nodes.
             timeout: seconds to wait for the result.
             keep: "source" or "target": whose row stays where both sides changed it; None: refuse.
             wait: cancels this call, from another thread.
@@ -70,19 +72,14 @@ class ExchangeCalls:
             ClusterError: a node cannot be reached.
             NoQuorumError: the verdict cannot be written.
         """
-        return self._exchange("scatter()", tables, nodes, timeout, keep, wait or Wait(), filters)
+        if keep not in (None, "source", "target"):
+            raise wrong("keep", f"{keep!r} is not a valid side", '"source" or "target"')
 
-    def gather(
-        self,
-        tables: Sequence[str] | None = None,
-        nodes: Sequence[int] | None = None,
-        timeout: float | None = None,
-        keep: str | None = None,
-        wait: Wait | None = None,
-        filters: Mapping[str, str] | None = None,
-    ) -> ExchangeReport:
-        """Pull from these nodes (None: all connected) what this one lacks; all or nothing. Otherwise as `scatter`."""
-        return self._exchange("gather()", tables, nodes, timeout, keep, wait or Wait(), filters)
+        def start(coordinator: ExchangeCoordinator, request: Request) -> None:
+            begin = coordinator.scatter if command == "scatter" else coordinator.gather
+            begin(tables, nodes, request.settle, keep, filters)
+
+        return self._run(f"{command}()", start, nodes, timeout, wait or Wait())
 
     def evict(
         self,
@@ -147,25 +144,6 @@ class ExchangeCalls:
     def offered_to(self, node_id: int, table_id: int) -> Knowledge:
         """The changes that do not count as unshipped, by the last known state of a node."""
         return offered(self._listener.runtime.coordinator.peers.known.get((table_id, node_id), {}))
-
-    def _exchange(
-        self,
-        call: str,
-        tables: Sequence[str] | None,
-        nodes: Sequence[int] | None,
-        timeout: float | None,
-        keep: str | None,
-        wait: Wait,
-        filters: Mapping[str, str] | None,
-    ) -> ExchangeReport:
-        if keep not in (None, "source", "target"):
-            raise wrong("keep", f"{keep!r} is not a valid side", '"source" or "target"')
-
-        def start(coordinator: ExchangeCoordinator, request: Request) -> None:
-            begin = coordinator.scatter if call == "scatter()" else coordinator.gather
-            begin(tables, nodes, request.settle, keep, filters)
-
-        return self._run(call, start, nodes, timeout, wait)
 
     def _run(
         self,

@@ -225,25 +225,26 @@ class NodeCalls:
         self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error", where: Where = None
     ) -> ExchangeReport:
         """Send changes of `tables` to `nodes`."""
-        return self._exchange(self._node.exchange.scatter, tables, nodes, on_conflict, where)
+        return self._exchange("scatter", tables, nodes, on_conflict, where)
 
     def gather(
         self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error", where: Where = None
     ) -> ExchangeReport:
         """Fetch changes of `tables` from `nodes`."""
-        return self._exchange(self._node.exchange.gather, tables, nodes, on_conflict, where)
+        return self._exchange("gather", tables, nodes, on_conflict, where)
 
     def _exchange(
-        self, call: Any, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str, where: Where
+        self, call: str, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str, where: Where
     ) -> ExchangeReport:
-        with self._exchanging(call.__name__) as wait:
+        with self._exchanging(call) as wait:
             chosen = ExchangeTables(self._session, tables, where)
             chosen.require("SELECT", "INSERT", "UPDATE", "DELETE")  # it reads on one node and writes on another
-            if tables is not None and call == self._node.exchange.gather:
+            if tables is not None and call == "gather":
                 chosen.require_deliverable()
             if filters := chosen.filters():
                 self._prepare_partial_replica("a row filter")
-            report: ExchangeReport = call(chosen.names, nodes, keep=_kept_side(on_conflict), wait=wait, filters=filters)
+            keep = _kept_side(on_conflict)
+            report = self._node.exchange.ship(call, chosen.names, nodes, keep=keep, wait=wait, filters=filters)
         for (table, node), count in report.replaced.items():
             self._session.notice(f"WARNING: {replaced_warning(table, node, count)}")
             if node != self._node.node_id:  # the receiver has logged it

@@ -104,7 +104,7 @@ def _serve(settings: dict[str, Any]) -> None:
         "store": lambda table, key, value: hosted.store.put(table, key, value),
         "stored": lambda table: hosted.store.values(table),
         "prepared": lambda: len(hosted.store.prepared),
-        "scatter": lambda: hosted.node.exchange.scatter(None, None, WAIT_S).total,
+        "scatter": lambda: hosted.node.exchange.ship("scatter", None, None, WAIT_S).total,
         "active": lambda: [info.node_id for info in hosted.node.active_nodes()],
         "leader": lambda: hosted.node.status().leader,
         "quorum": lambda: hosted.node.require_quorum(),

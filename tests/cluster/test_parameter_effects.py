@@ -280,7 +280,7 @@ def test_the_pool_of_connections_between_two_nodes(tmp_path: Path, factor: int, 
         a = made.nodes[0]
         for i in range(40):
             a.store.put("x", f"k{i}", i)
-            a.node.exchange.scatter(["x"], [1], DEADLINE_S)
+            a.node.exchange.ship("scatter", ["x"], [1], DEADLINE_S)
         a.put("large", "x" * 500_000)
         bulk = [link.channel for link in links_of(a) if link.dialled and link.channel != CONTROL]
         assert len(bulk) <= pool

@@ -78,7 +78,7 @@ def test_an_exchange_waits_for_a_node_that_does_not_know_the_table_yet(
 
         def exchange() -> None:
             try:
-                results.append(getattr(made.nodes[0].node.exchange, call)(["z"], [LATE], DEADLINE_S))
+                results.append(made.nodes[0].node.exchange.ship(call, ["z"], [LATE], DEADLINE_S))
             except Exception as error:  # noqa: BLE001  the test looks at it
                 results.append(error)
 
@@ -98,4 +98,4 @@ def test_a_node_that_stays_behind_is_named_in_the_end(tmp_path: Path, monkeypatc
     with cluster(tmp_path, ranks=(1, 1, 0)) as made:
         beginning(made)
         with pytest.raises(ProgrammingError, match="on node 2: table z"):
-            made.nodes[0].node.exchange.scatter(["z"], [LATE], DEADLINE_S)
+            made.nodes[0].node.exchange.ship("scatter", ["z"], [LATE], DEADLINE_S)

@@ -314,7 +314,7 @@ def test_notifications_come_and_may_only_look(tmp_path: Path) -> None:
             lambda: node.submit(b""),
             node.barrier,
             node.stop,
-            node.exchange.scatter,
+            lambda: node.exchange.ship("scatter"),
             node.wait_ready,
             node.detach,
         ):
@@ -583,12 +583,12 @@ def test_the_worked_example_of_scatter_and_gather_over_sockets(tmp_path: Path) -
         a, b, c = (made.nodes[i] for i in range(3))
         a.store.put("x", "x1", 1)
         b.store.put("x", "x2", 2)
-        assert a.node.exchange.scatter(["x"], [1], DEADLINE_S).travelled == {("x", 0, 1): 1}
-        assert b.node.exchange.gather(["x"], [0, 2], DEADLINE_S).travelled == {}
+        assert a.node.exchange.ship("scatter", ["x"], [1], DEADLINE_S).travelled == {("x", 0, 1): 1}
+        assert b.node.exchange.ship("gather", ["x"], [0, 2], DEADLINE_S).travelled == {}
         a.store.put("y", "y1", 1)
-        report = a.node.exchange.scatter(["x", "y"], [1, 2], DEADLINE_S)
+        report = a.node.exchange.ship("scatter", ["x", "y"], [1, 2], DEADLINE_S)
         assert report.travelled == {("y", 0, 1): 1, ("x", 0, 2): 1, ("y", 0, 2): 1}
-        assert c.node.exchange.gather(["x", "y"], [0, 1], DEADLINE_S).travelled == {("x", 1, 2): 1}
+        assert c.node.exchange.ship("gather", ["x", "y"], [0, 1], DEADLINE_S).travelled == {("x", 1, 2): 1}
         for hosted in (b, c):
             assert hosted.store.values("x") == {"x1": 1, "x2": 2} and hosted.store.values("y") == {"y1": 1}
 
@@ -601,7 +601,7 @@ def test_an_exchange_ends_though_the_other_node_answers_into_a_broken_connection
         a, b = made.nodes[0], made.nodes[1]
         a.store.put("x", "a", 1)
         b.store.put("x", "b", 1)
-        a.node.exchange.scatter(["x"], [1], DEADLINE_S)
+        a.node.exchange.ship("scatter", ["x"], [1], DEADLINE_S)
         # The announcement that follows an exchange would find the broken connection first.
         eventually(lambda: not b.node._runtime.coordinator.peers.partners, "the announcement of the vectors")
         from_b = a.node._runtime._transport._peers[1].incoming  # type: ignore[union-attr]
@@ -617,12 +617,12 @@ def test_an_exchange_ends_though_the_other_node_answers_into_a_broken_connection
 
         b.store.vectors = answer  # type: ignore[method-assign]
         with ThreadPoolExecutor() as pool:
-            under_way = pool.submit(getattr(a.node.exchange, kind), ["x"], [1], DEADLINE_S)
+            under_way = pool.submit(a.node.exchange.ship, kind, ["x"], [1], DEADLINE_S)
             assert answering.wait(DEADLINE_S)
             b.node._listener.call("the test", lambda request: request.settle(to_a.transport.resume_reading()))
             with pytest.raises(ClusterError, match="node 1 was lost while rows were shipped"):
                 under_way.result()
-        getattr(a.node.exchange, kind)(["x"], [1], DEADLINE_S)
+        a.node.exchange.ship(kind, ["x"], [1], DEADLINE_S)
 
 
 def test_scatters_of_all_nodes_at_once_are_atomic(tmp_path: Path) -> None:
@@ -632,7 +632,7 @@ def test_scatters_of_all_nodes_at_once_are_atomic(tmp_path: Path) -> None:
                 hosted.store.put("x", f"{hosted.node.node_id}/{i}", "v" * 100)
         assert not [
             r
-            for r in made.everywhere(lambda h: h.node.exchange.scatter(None, None, DEADLINE_S))
+            for r in made.everywhere(lambda h: h.node.exchange.ship("scatter", None, None, DEADLINE_S))
             if isinstance(r, Exception)
         ]
         values = [hosted.store.values("x") for hosted in made.nodes.values()]
@@ -640,10 +640,10 @@ def test_scatters_of_all_nodes_at_once_are_atomic(tmp_path: Path) -> None:
         made.nodes[0].store.put("x", "clash", "a")
         made.nodes[2].store.put("x", "clash", "c")
         with pytest.raises(ConflictError, match="node 2"):
-            made.nodes[0].node.exchange.scatter(["x"], None, DEADLINE_S)
+            made.nodes[0].node.exchange.ship("scatter", ["x"], None, DEADLINE_S)
         assert "clash" not in made.nodes[1].store.values("x")
         with pytest.raises(ClusterError, match="node 7"):
-            made.nodes[0].node.exchange.scatter(["x"], [1, 7], DEADLINE_S)
+            made.nodes[0].node.exchange.ship("scatter", ["x"], [1, 7], DEADLINE_S)
 
 
 def test_detach_takes_the_rank_out_of_the_sum_and_attach_brings_it_back(tmp_path: Path) -> None:

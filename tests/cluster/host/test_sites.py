@@ -40,7 +40,7 @@ def test_sites_reach_only_the_hub(tmp_path, caplog):
         assert site.node.quorum_report().missing == ()
         assert site.node._runtime._transport._peers.keys() == {0}
         site.store.put("x", "reading", 1)
-        assert site.node.exchange.scatter().total == 1 and hub.store.values("x") == {"reading": 1}
+        assert site.node.exchange.ship("scatter").total == 1 and hub.store.values("x") == {"reading": 1}
         eventually(lambda: site.node._runtime.coordinator.peers.unshipped([0])["x", 0] == 0, "the hub's announcement")
         assert site.node.exchange.unshipped() == {("x", 0): 0, ("y", 0): 0}
         assert late.node._runtime.coordinator.peers.known == {}
