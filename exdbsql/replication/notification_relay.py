@@ -14,8 +14,7 @@ from exdbsql.cluster.threads import fibers
 from exdbsql.common.notifications import QUEUE_SIZE, Sent, size_of
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.write_set import WriteSet
-from exdbsql.replication.early_data import Sending
-from exdbsql.replication.node_interface import Node
+from exdbsql.replication.early_data import Sender, Sending
 from exdbsql.replication.state_machine import ReplicatedStateMachine, transaction_command, with_notifications
 
 log = logging.getLogger("exdbsql.cluster")
@@ -44,7 +43,7 @@ class NotificationRelay:
         while last is not None and not last.done and monotonic() < deadline:
             fibers.sleep(_POLL_S)
 
-    def send(self, node: Node, sent: Sent) -> None:
+    def send(self, node: Sender, sent: Sent) -> None:
         """Propose the notifications without waiting. Drop them if too many are under way."""
         pending = self._pending
         while pending and pending[0][0].done:

@@ -58,7 +58,6 @@ from exdbsql.replication.history_copies import HistoryCopies
 from exdbsql.replication.in_doubt_reads import reads_to_wire
 from exdbsql.replication.in_doubt_recovery import InDoubtRecovery
 from exdbsql.replication.logged_sequences import LoggedSequences
-from exdbsql.replication.node_interface import Node
 from exdbsql.replication.node_local_writes import with_local_writes
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.notification_relay import NotificationRelay
@@ -176,7 +175,7 @@ class Replication:
 
     def attach_node(
         self,
-        node: Node,
+        node: Any,
         *,
         detached: bool = False,
         send_early: bool = False,
@@ -185,7 +184,7 @@ class Replication:
         """The cluster node that carries the commands.
 
         Args:
-            node: the node.
+            node: a `ClusterNode`, or the model of a test.
             detached: it starts outside of its cluster.
             send_early: send rows of large transactions while they run.
             awaits_seed: the log on the disk does not have the seed rows yet.

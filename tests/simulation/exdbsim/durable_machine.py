@@ -17,7 +17,6 @@ from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.replica.reports import read_transaction_id
 from exdbsql.cluster.state_machine import Origin, StateMachine, transaction_id
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.replication.node_interface import Node
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.schema.errors import CommitOutcomeUnknownError, Error, NoQuorumError
 
@@ -106,7 +105,7 @@ class DurableMachine(ExchangeMachine):
         """The replica has done again what was saved of the log."""
         self.node = SimulatedNode(replica, lambda _: self._counted.begin_anew(self._first_state, lambda: None))
         self.replication.save_rows_in(folder, set())
-        self.replication.attach_node(cast(Node, self.node))
+        self.replication.attach_node(self.node)
         self._hear_outcomes(replica)
 
     def _hear_outcomes(self, replica: Replica) -> None:
