@@ -67,7 +67,6 @@ class Runtime:
     """The arguments of `init_runtime`."""
 
     is_disk: bool
-    tmgr: str
     is_shm: bool
     is_debug: bool
     cluster: bool
@@ -103,7 +102,7 @@ def init_runtime(
         raise NotSupportedError(f'the transaction manager {tmgr!r} is not supported; use "mvcc"')
     if is_shm and not name_lock.IS_SUPPORTED:
         raise NotSupportedError("databases cannot be shared between processes (is_shm=True) on this system")
-    _runtime = Runtime(is_disk, tmgr, is_shm, is_debug, cluster)
+    _runtime = Runtime(is_disk, is_shm, is_debug, cluster)
 
 
 def load_dictionary(schema: str | Path, persistent: bool = False, debug: bool = False) -> Dictionary:

@@ -94,5 +94,5 @@ class Hosts:
             wire.close()
             raise
         wire.watch(self.options.heartbeat, self.options.heartbeat_timeout)
-        wire.set_limit(welcome["limit"])
+        wire.limit = welcome["limit"]
         return Greeting(wire, welcome, address)

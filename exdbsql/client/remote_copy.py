@@ -4,14 +4,13 @@ Each small chunk is a request with a reply, so neither side buffers more than tw
 reported early. The last request inserts the rows, so a client that disconnects loads nothing.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
 from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Answer, ColumnInfo
-from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import InternalError, ProgrammingError, ProtocolError
-from exdbsql.schema.types import codec
+from exdbsql.protocol.parameter_encoding import packed
+from exdbsql.schema.errors import ProtocolError
 
 PART: Final = 128 * 1024
 """Characters or bytes of a request."""
@@ -64,8 +63,8 @@ class RemoteCopyIn:
 
     def write_rows(self, rows: Sequence[Sequence[Any]]) -> None:
         """Rows of Python values."""
-        for packed in _packed(rows):
-            self._send("copyrows", packed)
+        for start in range(0, len(rows), _ROWS):
+            self._send("copyrows", packed(rows[start : start + _ROWS], "COPY value"))
 
     def finish(self) -> Answer:
         """Insert what was sent."""
@@ -74,16 +73,6 @@ class RemoteCopyIn:
     def abort(self, reason: str) -> None:
         """Abort the COPY."""
         self._ask("copyfail", reason)
-
-
-def _packed(rows: Sequence[Sequence[Any]]) -> Iterator[bytes]:
-    try:
-        for start in range(0, len(rows), _ROWS):
-            yield codec.pack_rows(rows[start : start + _ROWS])
-    except InternalError as error:
-        raise ProgrammingError(
-            f"a COPY value is not a SQL value: {error.message.rpartition(': ')[2]}", sqlstate=states.DATATYPE_MISMATCH
-        ) from error
 
 
 class RemoteCopyOut:

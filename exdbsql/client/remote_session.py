@@ -12,7 +12,7 @@ not to be replicated. `resume` starts a new session on another host of the targe
 
 import itertools
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.client.hosts import Greeting, Hosts
@@ -84,7 +84,7 @@ class RemoteSession:
         self._shapes: dict[int, tuple[Any, Shape]] = {}
         """The last shape of each statement, as sent and as decoded, by the hash of its text."""
         self._busy = new_lock()
-        self._cluster = RemoteCalls(lambda name, arguments: self._ask("call", name, arguments))
+        self.cluster = RemoteCalls(lambda name, arguments: self._ask("call", name, arguments))
         self._begin(hosts.first())
         close_in_children(self)
 
@@ -151,7 +151,7 @@ class RemoteSession:
             for name, value in own.items():
                 self.run(f"SET {quote_name(name)} = {quote_text(value)}")
             if self._node_id is not None:
-                self._cluster.catch_up()
+                self.cluster.catch_up()
             self.autocommit = autocommit
         except BaseException:
             self._autocommit, self._own = autocommit, own
@@ -164,11 +164,6 @@ class RemoteSession:
         self._wire.leave()
 
     # --- what others ask ---------------------------------------------------------------------------------------------
-
-    @property
-    def cluster(self) -> RemoteCalls:
-        """The cluster's calls."""
-        return self._cluster
 
     @property
     def transaction_state(self) -> str:
@@ -333,12 +328,8 @@ class RemoteSession:
         """Close the connection. The server rolls back an open transaction."""
         if self._state != DISCONNECTED:
             self._state = DISCONNECTED
-            try:
+            with closing(self._wire), suppress(OperationalError):
                 self._wire.send([next(self._request_ids), "bye"])
-            except OperationalError:
-                pass
-            finally:
-                self._wire.close()
 
     def abandon(self) -> None:
         """As `close`, which takes no lock that others use."""

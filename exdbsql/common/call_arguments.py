@@ -1,32 +1,13 @@
 """Validates the arguments of cluster operations for embedded and remote connections.
 
 Validation precedes sending. Otherwise a wrong type would fail in the listener thread or on another node, without the
-caller's context.
+caller's context. Each check raises InvalidParameterError.
 """
 
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from exdbsql.cluster.parameters import MAX_NODE_ID, MAX_RANK, ClusterWindow, check_int, check_str, wrong
-
-
-def check_node_id(node_id: int) -> int:
-    """The id of one node.
-
-    Raises:
-        InvalidParameterError: here and below: it is none.
-    """
-    return check_int("node_id", node_id, 0, MAX_NODE_ID)
-
-
-def check_rank(rank: int) -> int:
-    """A rank."""
-    return check_int("rank", rank, 0, MAX_RANK)
-
-
-def check_transaction_id(transaction_id: str) -> str:
-    """A text; whether it names a transaction is seen where it is looked up."""
-    return check_str("transaction_id", transaction_id)
+from exdbsql.cluster.parameters import MAX_NODE_ID, ClusterWindow, check_int, check_str, wrong
 
 
 def check_window(window: ClusterWindow) -> ClusterWindow:

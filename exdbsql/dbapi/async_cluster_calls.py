@@ -10,6 +10,7 @@ import contextlib
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from exdbsql.backup.information import BackupInfo, Place, Progress, canceled
@@ -180,22 +181,17 @@ class AsyncClusterCalls(ABC):
         loop = self._loop
         future: asyncio.Future[T] = loop.create_future()
 
-        def settle(value: T | None, error: BaseException | None) -> None:
-            if future.done():
-                return
-            if error is None:
-                future.set_result(value)  # type: ignore[arg-type]  # the value is there where no error is
-            else:
-                future.set_exception(error)
+        def settle(outcome: Callable[[], None]) -> None:
+            if not future.done():
+                outcome()
 
         def run() -> None:
-            value, error = None, None
             try:
-                value = work()
+                outcome = partial(future.set_result, work())
             except BaseException as problem:  # noqa: BLE001  it is raised where it was awaited
-                error = problem
+                outcome = partial(future.set_exception, problem)
             with contextlib.suppress(RuntimeError):  # the loop has ended meanwhile
-                loop.call_soon_threadsafe(settle, value, error)
+                loop.call_soon_threadsafe(settle, outcome)
 
         PROCESS.start("async-call", run)
         return await future

@@ -162,12 +162,7 @@ class AsyncConnection(AsyncClusterCalls):
 
     async def rollback(self) -> None:
         """Undo the open transaction, if there is one."""
-        self._check_loop()
-        async with self._call_lock:
-            if self._here is not None:
-                self._connection.rollback()
-            else:
-                await self._in_thread(self._connection.rollback)
+        await self._run_brief(self._connection.rollback)
 
     async def notifies(
         self, *, timeout: float | None = None, stop_after: int | None = None
@@ -183,10 +178,10 @@ class AsyncConnection(AsyncClusterCalls):
 
     async def set_autocommit(self, value: bool) -> None:
         """Set `autocommit`."""
+        await self._run_brief(lambda: setattr(self._connection, "autocommit", value))
 
-        def work() -> None:
-            self._connection.autocommit = value
-
+    async def _run_brief(self, work: Callable[[], None]) -> None:
+        """Run a call that waits only if the session is remote."""
         self._check_loop()
         async with self._call_lock:
             if self._here is not None:

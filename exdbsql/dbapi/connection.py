@@ -18,18 +18,9 @@ from typing import Any, NoReturn, Self, TypeVar
 
 from exdbsql.backup.information import BackupInfo, Place, Progress, canceled
 from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
-from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
-from exdbsql.common.call_arguments import (
-    check_eviction,
-    check_node_id,
-    check_nodes,
-    check_rank,
-    check_tables,
-    check_transaction_id,
-    check_where,
-    check_window,
-)
-from exdbsql.common.interface import DISCONNECTED, ClusterCalls, SessionInterface, Where
+from exdbsql.cluster.parameters import MAX_NODE_ID, MAX_RANK, ClusterParams, ClusterWindow, check_int, check_str
+from exdbsql.common.call_arguments import check_eviction, check_nodes, check_tables, check_where, check_window
+from exdbsql.common.interface import DISCONNECTED, SessionInterface, Where
 from exdbsql.common.notifications import Notification
 from exdbsql.common.result import Parameters
 from exdbsql.dbapi.cursor import Cursor
@@ -191,8 +182,7 @@ class Connection:
 
     def rollback(self) -> None:
         """Undo the open transaction, if there is one."""
-        self._check_open()
-        self._session.rollback()
+        self.session.rollback()
 
     def close(self) -> None:
         """Roll back any open transaction and close the session.
@@ -258,7 +248,7 @@ class Connection:
 
         from exdbsql.backup.writer import write_backup  # loads the engine
 
-        return write_backup(self._cluster.backup, path, all_nodes, report, recipients)
+        return write_backup(self.session.cluster.backup, path, all_nodes, report, recipients)
 
     def run_transaction(
         self,
@@ -302,13 +292,11 @@ class Connection:
     @property
     def autocommit(self) -> bool:
         """Whether each statement commits separately. The default is False, as PEP 249 requires."""
-        self._check_open()
-        return self._session.autocommit
+        return self.session.autocommit
 
     @autocommit.setter
     def autocommit(self, value: bool) -> None:
-        self._check_open()
-        self._session.autocommit = value
+        self.session.autocommit = value
 
     @property
     def transaction_state(self) -> str:
@@ -318,8 +306,7 @@ class Connection:
     @property
     def target_description(self) -> tuple[str, int | None]:
         """The database's name, and the node's id where it is in a cluster."""
-        self._check_open()
-        return self._session.target_description
+        return self.session.target_description
 
     def __reduce__(self) -> NoReturn:
         raise TypeError("a connection cannot be copied or pickled; connect again")
@@ -343,18 +330,13 @@ class Connection:
 
     # --- the cluster -------------------------------------------------------------------------------------------------
 
-    @property
-    def _cluster(self) -> ClusterCalls:
-        self._check_open()
-        return self._session.cluster
-
     def listen(self) -> None:
         """Run the node's main loop in this thread until the cluster runtime stops.
 
         Raises:
             NotClusterError: the database is not in a cluster. All cluster methods raise this error.
         """
-        self._cluster.listen()
+        self.session.cluster.listen()
 
     def stop(self) -> None:
         """End the cluster runtime; returns after all active nodes have called it.
@@ -363,7 +345,7 @@ class Connection:
             BusyError: another connection of this node has an open write transaction.
             ClusterError: nobody has called `listen()` within a minute.
         """
-        self._cluster.stop()
+        self.session.cluster.stop()
 
     def barrier(self) -> None:
         """Wait until all nodes have entered the barrier. An absent member must return and enter, or be removed.
@@ -372,7 +354,7 @@ class Connection:
             NoQuorumError: this node was not a member of a cluster within a minute, or the quorum was lost.
             ClusterStoppedError: this node has stopped, or left its cluster, meanwhile.
         """
-        self._cluster.barrier()
+        self.session.cluster.barrier()
 
     def attach(self, params: ClusterParams | None = None, *, on_local_changes: str = "error") -> list[str]:
         """Join or rejoin the cluster and wait until this node has the cluster's rows.
@@ -391,7 +373,7 @@ class Connection:
             ClusterStoppedError: the cluster runtime has stopped. Local changes are kept.
             NoQuorumError: the cluster was not reached in time. The node keeps trying.
         """
-        return self._cluster.attach(params, on_local_changes)
+        return self.session.cluster.attach(params, on_local_changes)
 
     def detach(self) -> None:
         """Leave the cluster without waiting for other nodes. Local work is possible immediately.
@@ -399,7 +381,7 @@ class Connection:
         Raises:
             BusyError: this connection has an open write transaction.
         """
-        self._cluster.detach()
+        self.session.cluster.detach()
 
     def force_recovery(self) -> str:
         """Declare the other nodes permanently lost and continue from this node's data.
@@ -409,7 +391,7 @@ class Connection:
         Returns:
             A description of the possible data loss.
         """
-        return self._cluster.force_recovery()
+        return self.session.cluster.force_recovery()
 
     def remove_node(self, node_id: int) -> None:
         """Remove a permanently unavailable member and wait until the change commits.
@@ -418,7 +400,7 @@ class Connection:
             ClusterError: no such member (42704); it is connected, or is this node (55000).
             NoQuorumError: there is no quorum to decide it.
         """
-        self._cluster.remove_node(check_node_id(node_id))
+        self.session.cluster.remove_node(check_int("node_id", node_id, 0, MAX_NODE_ID))
 
     def set_rank(self, node_id: int, rank: int) -> None:
         """Change a member's rank and wait until the change commits.
@@ -428,24 +410,26 @@ class Connection:
             ClusterError: the member does not exist (42704), or the active nodes would lose the quorum (55000).
             NoQuorumError: there is no quorum to commit the change.
         """
-        self._cluster.set_rank(check_node_id(node_id), check_rank(rank))
+        self.session.cluster.set_rank(
+            check_int("node_id", node_id, 0, MAX_NODE_ID), check_int("rank", rank, 0, MAX_RANK)
+        )
 
     def info(self) -> ClusterInfo:
         """The node's counters."""
-        return self._cluster.info()
+        return self.session.cluster.info()
 
     def active_nodes(self) -> list[NodeInfo]:
         """Return the active nodes, including this one."""
-        return self._cluster.active_nodes()
+        return self.session.cluster.active_nodes()
 
     @property
     def window(self) -> ClusterWindow:
         """The batching window for transactions. It can be changed while the node runs."""
-        return self._cluster.get_window()
+        return self.session.cluster.get_window()
 
     @window.setter
     def window(self, window: ClusterWindow) -> None:
-        self._cluster.set_window(check_window(window))
+        self.session.cluster.set_window(check_window(window))
 
     def scatter(
         self,
@@ -470,7 +454,7 @@ class Connection:
             OperationalError: the transaction has changes or savepoints (25001).
             ClusterError: a node is unreachable.
         """
-        return self._cluster.scatter(check_tables(tables), check_nodes(nodes), on_conflict, check_where(where))
+        return self.session.cluster.scatter(check_tables(tables), check_nodes(nodes), on_conflict, check_where(where))
 
     def gather(
         self,
@@ -481,7 +465,7 @@ class Connection:
         where: Where = None,
     ) -> ExchangeReport:
         """Atomically fetch changes of DISTRIBUTED tables from other nodes; see `scatter`."""
-        return self._cluster.gather(check_tables(tables), check_nodes(nodes), on_conflict, check_where(where))
+        return self.session.cluster.gather(check_tables(tables), check_nodes(nodes), on_conflict, check_where(where))
 
     def evict(
         self, tables: Sequence[str], nodes: Sequence[int], *, where: Where = None, cascade: bool = False
@@ -495,11 +479,11 @@ class Connection:
             OperationalError: the transaction has changes or savepoints (25001).
             ClusterError: a node is unreachable.
         """
-        return self._cluster.evict(*check_eviction(tables, nodes), check_where(where), cascade)
+        return self.session.cluster.evict(*check_eviction(tables, nodes), check_where(where), cascade)
 
     def transaction_status(self, transaction_id: str) -> str:
         """Return "committed", "void" or "unknown" for the transaction of a CommitOutcomeUnknownError.
 
         If the client lost its node, this call aborts a commit that has not yet arrived.
         """
-        return self._cluster.transaction_status(check_transaction_id(transaction_id))
+        return self.session.cluster.transaction_status(check_str("transaction_id", transaction_id))

@@ -30,11 +30,7 @@ def tuple_row(names: Sequence[str]) -> RowMaker:
 def dict_row(names: Sequence[str]) -> RowMaker:
     """Return rows as dicts. If columns share a name, the last one is used."""
     wanted = tuple(names)
-
-    def make(row: Row) -> dict[str, Any]:
-        return dict(zip(wanted, row, strict=True))
-
-    return make
+    return lambda row: dict(zip(wanted, row, strict=True))
 
 
 def namedtuple_row(names: Sequence[str]) -> RowMaker:

@@ -82,7 +82,7 @@ def take_message(buffer: bytearray) -> list[Any] | None:
         return None
     (length,) = messages.LENGTH.unpack_from(buffer)
     if length > messages.HANDSHAKE_LIMIT:
-        raise ProtocolError(f"frame of {length} bytes exceeds the limit of {messages.HANDSHAKE_LIMIT}")
+        raise messages.too_long(length, messages.HANDSHAKE_LIMIT)
     if len(buffer) < start + length:
         return None
     body = bytes(buffer[start : start + length])

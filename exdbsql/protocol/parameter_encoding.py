@@ -38,7 +38,7 @@ def changed_by(sql: str) -> str | None:
     return " ".join(parts)
 
 
-def packed(rows: Sequence[Any]) -> bytes:
+def packed(rows: Sequence[Any], what: str = "parameter") -> bytes:
     """Rows of parameters as one piece.
 
     Raises:
@@ -47,11 +47,11 @@ def packed(rows: Sequence[Any]) -> bytes:
     try:
         return codec.pack_rows(rows)
     except InternalError as error:
-        raise no_sql_value(error) from error
+        raise no_sql_value(error, what) from error
 
 
-def no_sql_value(error: InternalError) -> ProgrammingError:
+def no_sql_value(error: InternalError, what: str = "parameter") -> ProgrammingError:
     """The error of a parameter that the codec does not take."""
     return ProgrammingError(
-        f"a parameter is not a SQL value: {error.message.rpartition(': ')[2]}", sqlstate=states.DATATYPE_MISMATCH
+        f"a {what} is not a SQL value: {error.message.rpartition(': ')[2]}", sqlstate=states.DATATYPE_MISMATCH
     )

@@ -161,10 +161,6 @@ class WireSocket:
         """Whether the unread data is an ErrorResponse, with which PostgreSQL answers a hello."""
         return self._buffer.startswith(b"E\0\0")
 
-    def set_limit(self, limit: int) -> None:
-        """Set the maximum message size after the handshake."""
-        self.limit = limit
-
     def watch(self, interval_s: float, limit_s: float) -> None:
         """Ping after each `interval_s` of silence, and fail after `limit_s`. Without an interval, wait indefinitely."""
         self._limit_s = limit_s
