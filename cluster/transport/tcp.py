@@ -224,7 +224,7 @@ class TcpTransport:
             ClusterError: the address cannot be used; says which and why.
         """
         try:
-            self._server = await self._network.listen(self._accepted_link, self._listen)
+            self._server = await self._network.listen(lambda: self._link(dialled=False), self._listen)
         except OSError as error:
             raise _unusable_address(self.node_id, self._listen, error) from error
         self._watch_due = self._loop.time() + self._watch_interval
@@ -437,7 +437,7 @@ class TcpTransport:
     async def _dial(self, peer: Peer, addr: str) -> Link | None:
         peer.unreachable.discard(addr)
         try:
-            link: Link = await self._network.dial(self._dialled_link, addr)
+            link: Link = await self._network.dial(lambda: self._link(dialled=True), addr)
         except (OSError, ValueError) as error:  # ValueError: a malformed host name
             self._note_failure(peer, addr, error)
             peer.rebuffs += isinstance(error, (ConnectionResetError, ConnectionAbortedError, TimeoutError))
@@ -457,12 +457,6 @@ class TcpTransport:
         """Once in the log, and wherever this node says what it waits for."""
         self._say(message, peer.node_id)
         self._acceptor.refused(Refusal("connection", message, refused_by=peer.node_id))
-
-    def _dialled_link(self) -> Link:
-        return self._link(True)
-
-    def _accepted_link(self) -> Link:
-        return self._link(False)
 
     def _link(self, dialled: bool) -> Link:
         level = self.parameters.compressionLevel

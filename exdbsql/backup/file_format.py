@@ -26,10 +26,9 @@ from typing import BinaryIO, Final
 import msgpack
 
 from exdbsql.backup.encryption import Keys
-from exdbsql.backup.files import BLOCK_BYTES
+from exdbsql.backup.files import BLOCK_BYTES, file_errors
 from exdbsql.backup.information import BackupInfo, Place, Progress
 from exdbsql.backup.places import name_of, opened
-from exdbsql.engine.log.io_errors import io_error
 from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import NotSupportedError, OperationalError
@@ -154,11 +153,9 @@ class BackupFile:
             yield self._read(start, min(BLOCK_BYTES, end - start))
 
     def _read(self, start: int, size: int) -> bytes:
-        try:
+        with file_errors(Path(self.path)):
             self._file.seek(start)
             return self._file.read(size)
-        except OSError as problem:
-            raise io_error(Path(self.path), problem) from problem
 
     def _check_header(self) -> None:
         header = self._read(0, _HEADER.size)

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from exdbsql.cluster.features import PARTIAL_REPLICAS, SUPPORTED_LEVEL
-from exdbsql.cluster.information import ClusterInfo, ClusterState, ExchangeReport, NodeInfo, QuorumReport
+from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, wrong
 from exdbsql.cluster.threads.waits import Wait
 from exdbsql.commands.context import CommandDatabase, CommandSession
@@ -28,6 +28,7 @@ from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.model.routine_lookup import written_name
 
 if TYPE_CHECKING:
+    from exdbsql.cluster.host.node import ClusterNode
     from exdbsql.replication.replicator import Replication
 
 
@@ -68,12 +69,13 @@ class NodeCalls:
         return replication
 
     @property
-    def _node(self) -> Any:
-        return self.replication.node
+    def node(self) -> ClusterNode:
+        """The cluster node. Raises like `replication`."""
+        return cast("ClusterNode", self.replication.node)
 
     def listen(self) -> None:
         """The node's main loop."""
-        self._node.listen()
+        self.node.listen()
 
     def stop(self) -> None:
         """End the cluster runtime together with the other nodes.
@@ -82,7 +84,7 @@ class NodeCalls:
             BusyError: a transaction of this node has changes that are not committed.
         """
         self._session.require_superuser("stop the cluster")
-        node = self._node
+        node = self.node
         busy = self._database.sessions_with_writes(other_than=self._session)
         if busy:
             raise BusyError(f"cannot stop: {busy} other connections of this node have open write transactions")
@@ -93,10 +95,10 @@ class NodeCalls:
     def barrier(self) -> None:
         """Wait until this node is a member and all nodes have entered the barrier."""
         self._session.require_superuser("enter a barrier")
-        self._node.refuse_in_callback("barrier()")
+        self.node.refuse_in_callback("barrier()")
         with self._cancellable() as wait:
             self.replication.wait_member()
-            self._node.barrier(wait=wait)
+            self.node.barrier(wait=wait)
 
     def attach(self, params: ClusterParams | None, on_local_changes: str) -> list[str]:
         """Rejoin the cluster and return the names of the files that hold discarded changes."""
@@ -144,12 +146,12 @@ class NodeCalls:
 
     def _require_operator(self, what: str) -> None:
         self._session.require_superuser(what)
-        self._node.refuse_if_confined(what)
+        self.node.refuse_if_confined(what)
 
     def force_recovery(self) -> str:
         """Start a new cluster from this node's data and describe the possible data loss."""
         self._require_operator("force recovery")
-        return str(self._node.operator.force_go_on())
+        return str(self.node.operator.force_go_on())
 
     def remove_node(self, node_id: int) -> None:
         """Remove a permanently unavailable member, or shut out a confined site."""
@@ -158,7 +160,7 @@ class NodeCalls:
             self.catch_up()  # another node may have admitted it just now
         if node_id in self._database.engine.dictionary.access.admissions:
             self._commit_admission("REMOVE NODE", RemoveSite(node_id))
-        self._node.operator.remove_node(node_id)
+        self.node.operator.remove_node(node_id)
 
     def admit_site(self, wanted: Admission) -> None:
         """Make a node a confined site of this cluster, or change its admission."""
@@ -167,8 +169,8 @@ class NodeCalls:
         self._require_operator("admit a site")
         key = wanted.key and key_text(load_key(wanted.key))
         self.catch_up()
-        self._node.operator.check_admission(wanted.node_id)
-        self._commit_admission("ADMIT SITE", wanted._replace(key=key, cluster_id=self._node.status().cluster))
+        self.node.operator.check_admission(wanted.node_id)
+        self._commit_admission("ADMIT SITE", wanted._replace(key=key, cluster_id=self.node.status().cluster))
 
     def _commit_admission(self, what: str, action: Admission | RemoveSite) -> None:
         if self.replication.is_detached:
@@ -182,7 +184,7 @@ class NodeCalls:
     def set_rank(self, node_id: int, rank: int) -> None:
         """Give a member another rank."""
         self._require_operator("change a rank")
-        self._node.operator.set_rank(node_id, rank)
+        self.node.operator.set_rank(node_id, rank)
 
     def upgrade(self) -> None:
         """Activate this version's feature level. Raises NotSupportedError if a member lacks it."""
@@ -190,36 +192,24 @@ class NodeCalls:
         if self.replication.is_detached:
             raise ClusterError("a detached node cannot upgrade its cluster")
         self.replication.wait_member()
-        self._node.require_level(SUPPORTED_LEVEL, "ALTER CLUSTER UPGRADE")
-
-    def cluster_state(self) -> ClusterState:
-        """Return the node's state in its cluster."""
-        state: ClusterState = self._node.cluster_state()
-        return state
+        self.node.require_level(SUPPORTED_LEVEL, "ALTER CLUSTER UPGRADE")
 
     def info(self) -> ClusterInfo:
         """The node's counters."""
-        info: ClusterInfo = self._node.info()
-        return info
+        return self.node.info()
 
     def active_nodes(self) -> list[NodeInfo]:
         """Return the active nodes, including this one."""
-        return list(self._node.active_nodes())
-
-    def quorum_report(self) -> QuorumReport:
-        """Why this node can or cannot write to replicated tables."""
-        report: QuorumReport = self._node.quorum_report()
-        return report
+        return list(self.node.active_nodes())
 
     def get_window(self) -> ClusterWindow:
         """The window's parameters."""
-        window: ClusterWindow = self._node.window
-        return window
+        return self.node.window
 
     def set_window(self, window: ClusterWindow) -> None:
         """Replace the window's parameters."""
         self._session.require_superuser("change the commit window")
-        self._node.window = window
+        self.node.window = window
 
     def scatter(
         self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error", where: Where = None
@@ -244,10 +234,10 @@ class NodeCalls:
             if filters := chosen.filters():
                 self._prepare_partial_replica("a row filter")
             keep = _kept_side(on_conflict)
-            report = self._node.exchange.ship(call, chosen.names, nodes, keep=keep, wait=wait, filters=filters)
+            report = self.node.exchange.ship(call, chosen.names, nodes, keep=keep, wait=wait, filters=filters)
         for (table, node), count in report.replaced.items():
             self._session.notice(f"WARNING: {replaced_warning(table, node, count)}")
-            if node != self._node.node_id:  # the receiver has logged it
+            if node != self.node.node_id:  # the receiver has logged it
                 report_replaced(table, node, count)
         for (table, node), count in report.quarantined.items():
             self._session.notice(f"WARNING: {quarantine_warning(table, node, count)}")
@@ -262,7 +252,7 @@ class NodeCalls:
             chosen.require("SELECT", "INSERT", "UPDATE", "DELETE")
             predicates = chosen.predicates()
             self._session.renew()  # the constants of the conditions may have taken a snapshot
-            report = self._node.exchange.resolve_quarantined(predicates, senders, keep, chosen.check_unchanged, wait)
+            report = self.node.exchange.resolve_quarantined(predicates, senders, keep, chosen.check_unchanged, wait)
         done, kept = ({written_name(name): n for name, n in part.items()} for part in (report.resolved, report.kept))
         return ExchangeReport(resolved=done, kept=kept)
 
@@ -277,17 +267,17 @@ class NodeCalls:
             chosen.require("DELETE")
             predicates = chosen.predicates()
             self._prepare_partial_replica("EVICT")
-            report: ExchangeReport = self._node.exchange.evict(predicates, nodes, chosen.check_unchanged, wait)
+            report: ExchangeReport = self.node.exchange.evict(predicates, nodes, chosen.check_unchanged, wait)
         evicted, kept = ({written_name(name): n for name, n in part.items()} for part in (report.evicted, report.kept))
         return replace(report, evicted=evicted, kept=kept)
 
     def _prepare_partial_replica(self, feature: str) -> None:
         self._session.renew()  # the constants of the conditions may have taken a snapshot
-        self._node.require_level(PARTIAL_REPLICAS, feature)
+        self.node.require_level(PARTIAL_REPLICAS, feature)
 
     @contextmanager
     def _exchanging(self, call: str) -> Iterator[Wait]:
-        self._node.refuse_in_callback(f"{call}()")
+        self.node.refuse_in_callback(f"{call}()")
         self._leave_transaction_for(call.upper())
         with self._cancellable() as wait:
             self.replication.wait_ready()
@@ -321,7 +311,7 @@ class NodeCalls:
     def cancel(self) -> None:
         """From another thread, cancel a barrier, an undecided exchange or the wait in `stop` or `attach`."""
         for wait in list(self._waiting):
-            self._node.cancel(wait)
+            self.node.cancel(wait)
 
     def transaction_status(self, transaction_id: str) -> str:
         """ "committed", "void" or "unknown"."""

@@ -34,7 +34,6 @@ if TYPE_CHECKING:
 class CommandModes(Protocol):
     """The isolation level and access mode of a session."""
 
-    isolation: str
     isolation_name: str
     read_only: bool
 

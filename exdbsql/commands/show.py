@@ -258,7 +258,7 @@ _QUORUM: Final = _shape("SHOW", "node", "address", "rank:integer", "counts:integ
 
 
 def _nodes(session: ClusterSession) -> Answer:
-    report: QuorumReport = session.cluster.quorum_report()
+    report = session.cluster.node.quorum_report()
     return _answer(
         _NODES,
         [
@@ -276,7 +276,7 @@ def _nodes(session: ClusterSession) -> Answer:
 
 def _quorum(session: ClusterSession) -> Answer:
     """One row for each node, then the sum and what follows from it."""
-    report: QuorumReport = session.cluster.quorum_report()
+    report = session.cluster.node.quorum_report()
     rows: list[Row] = [
         (str(m.node_id), m.addr, m.qrank, m.qrank if m.counts else 0, _state_of(m)) for m in report.members
     ]
@@ -295,8 +295,8 @@ def _with_silence(member: MemberInfo) -> str:
 
 def _cluster(session: ClusterSession) -> Answer:
     calls = session.cluster
-    report: QuorumReport = calls.quorum_report()
-    state, info = calls.cluster_state(), calls.info()
+    report = calls.node.quorum_report()
+    state, info = calls.node.cluster_state(), calls.info()
     since = datetime.fromtimestamp(state.since, UTC).isoformat(" ", "seconds")
     facts: dict[str, Any] = {
         "node": info.node_id,

@@ -11,6 +11,7 @@ from typing import Final
 
 from exdbsql.commands.result_rows import ResultRows
 from exdbsql.commands.syntax.cursor_syntax import ALL
+from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Answer, Shape
 from exdbsql.pgwire import backend
 from exdbsql.pgwire.implicit_blocks import (
@@ -25,7 +26,7 @@ from exdbsql.pgwire.results import CHUNK_BYTES
 from exdbsql.pgwire.statements import ParsedStatement, Statement
 from exdbsql.scheduling.executors import Executor
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.schema.errors import Error
 
 _FIRST_BYTES: Final = 32 * 1024
 _ALL_BINARY: Final = b"\0\1"
@@ -167,7 +168,7 @@ class Execution:
                 self._output.flush()
             is_cancellable = self._session.streams.is_sending or portal.statement.word == "SELECT"
             if is_cancellable and executor.cancelled == executor.request:
-                raise OperationalError("canceling statement due to user request", sqlstate=states.QUERY_CANCELED)
+                raise StatementCancelled.error()
             is_complete = executor.offload(add)
 
     def _add_rows(self, portal: Portal, limit_bytes: int) -> bool:

@@ -14,27 +14,12 @@ from exdbsql.commands.result_rows import ResultRows
 from exdbsql.commands.syntax.control import parse_control
 from exdbsql.commands.syntax.cursor_syntax import Fetch
 from exdbsql.common.result import Answer, Parameters
+from exdbsql.pgwire.implicit_blocks import NEEDS_EXPLICIT_BLOCK
 from exdbsql.pgwire.statements import Statement
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
 
-_CHANGES_NO_ROWS: Final = frozenset(
-    {
-        "SELECT",
-        "SHOW",
-        "DECLARE",
-        "FETCH",
-        "MOVE",
-        "CLOSE",
-        "BEGIN",
-        "SAVEPOINT",
-        "RELEASE",
-        "COMMIT",
-        "END",
-        "ROLLBACK",
-        "ABORT",
-    }
-)
+_CHANGES_NO_ROWS: Final = NEEDS_EXPLICIT_BLOCK | {"BEGIN", "SELECT", "SHOW", "DECLARE", "FETCH", "MOVE", "CLOSE"}
 
 
 class Portal:

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from exdbsql.cluster.threads import fibers
 from exdbsql.commands.configuration.setting_definitions import milliseconds
+from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import ColumnInfo, Shape
 from exdbsql.pgwire import backend, frontend
 from exdbsql.pgwire.connection import PostgresConnection
@@ -106,7 +107,7 @@ class ReplicationHandler(MessageHandler):
         if not sender.has_more:
             fibers.sleep(POLL_S)
         if self._executor.cancelled == self._executor.request:
-            raise OperationalError("canceling statement due to user request", sqlstate=sqlstate.QUERY_CANCELED)
+            raise StatementCancelled.error()
 
     def _feedback(self, body: bytes, following: int) -> None:
         assert self._sender is not None

@@ -130,7 +130,8 @@ class Replication:
         self.node_id = node_id
         self.storage = storage
         self.hub_only, self.confined = hub_only, confined
-        self.is_ready = self._is_member = self.has_diverged = False
+        self.is_ready = self.has_diverged = False
+        self.has_synchronised = False  # It has caught up with its cluster since it started or began to attach.
         self.forget_plans: Callable[[], None] = lambda: None
         self._engine = engine
         self._start_timeout_s = start_timeout_s
@@ -254,16 +255,11 @@ class Replication:
     @property
     def holds_up_writes(self) -> bool:
         """Whether a write waits until the node is a member; its disk may have rows to show before."""
-        return not self._is_member and self._detachment is None
-
-    @property
-    def has_synchronised(self) -> bool:
-        """Whether the node has caught up with its cluster since it started or began to attach."""
-        return self._is_member
+        return not self.has_synchronised and self._detachment is None
 
     def can_commit(self) -> bool:
         """Whether the node can commit to its cluster. A short election does not matter, because commits wait for it."""
-        return self._detachment is None and self._is_member and bool(self.node.can_commit())
+        return self._detachment is None and self.has_synchronised and bool(self.node.can_commit())
 
     def is_standby(self) -> bool:
         """Whether PostgreSQL's clients should skip this node when they look for a primary.
@@ -287,10 +283,10 @@ class Replication:
 
         A node with such rows waits only during its start. If it is still cut off afterwards, it fails at once.
         """
-        if not self._is_member and self._detachment is None:
+        if not self.has_synchronised and self._detachment is None:
             is_offline = self.is_ready and monotonic() > self._start_deadline and not self.node.can_commit()
             self.node.wait_ready(0 if is_offline else self._start_timeout_s)
-            self.is_ready = self._is_member = not self.has_diverged
+            self.is_ready = self.has_synchronised = not self.has_diverged
 
     def synchronised(self) -> None:
         """Mark the node as ready, before waiters are notified. Called repeatedly while it is synchronised.
@@ -302,14 +298,14 @@ class Replication:
         if self.storage is not None:
             self.storage.check_schema()
         self.has_diverged = False
-        self.is_ready = self._is_member = True
+        self.is_ready = self.has_synchronised = True
         if self._ranges is not None:
             self._ranges.synchronised()
 
     def diverged(self) -> None:
         """Refuse the use of replicated tables until the node is synchronised again or detached."""
         self.has_diverged = True
-        self.is_ready = self._is_member = False
+        self.is_ready = self.has_synchronised = False
         self.forget_plans()
 
     # --- outside of the cluster ---------------------------------------------------------------------------------------
@@ -370,7 +366,7 @@ class Replication:
             discarded.save_former_changes()
             self._has_former_changes = False
         discarded.add(detachment.end(discard_to=discarded.folder))
-        self.is_ready = self._is_member = False
+        self.is_ready = self.has_synchronised = False
         self._engine.sends_keys = False  # It may be another cluster.
         self._set_detachment(None)
         if self.storage is not None:
@@ -423,7 +419,7 @@ class Replication:
     def reach_quorum(self) -> None:
         """Like `require_quorum`, for what a confined site may do too."""
         if self._detachment is None:
-            if not self._is_member:
+            if not self.has_synchronised:
                 self.wait_member()
             self.node.require_quorum()
 
@@ -504,7 +500,7 @@ class Replication:
                 self.storage.has_detached_changes = True
             self._detachment.commit(transaction)
             return
-        if not self._is_member and self.storage is not None and isinstance(transaction, SerializableTransaction):
+        if not self.has_synchronised and self.storage is not None and isinstance(transaction, SerializableTransaction):
             self._wait_for_earlier_incarnation(transaction)
         transaction.commit()
 

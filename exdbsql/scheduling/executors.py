@@ -14,14 +14,14 @@ from typing import Any, Final, TypeVar, cast
 
 from exdbsql.cluster.threads import fibers
 from exdbsql.cluster.threads.request_queue import Call
+from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Answer, Parameters
 from exdbsql.common.workers import Workers
 from exdbsql.database.database import Database
 from exdbsql.replication import commit_ids
 from exdbsql.scheduling.loop_budget import LoopBudget
 from exdbsql.scheduling.time_slices import Task, TimeSlicer
-from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.schema.errors import Error
 from exdbsql.schema.lexer.statements import first_keywords, first_word
 from exdbsql.schema.threads.supervisor import Supervisor
 from exdbsql.session.session import Session
@@ -152,7 +152,7 @@ class Executor:
     def _check_not_cancelled(self) -> None:
         if self.cancelled == self.request:
             self.session.block.fail()
-            raise not_begun()
+            raise StatementCancelled.error()
 
     def offload_statement(self, work: Callable[[], T], *, may_wait: bool = False) -> T:
         """Like `offload`, but the work does not begin if its request is cancelled while it waits for a thread."""
@@ -189,8 +189,3 @@ def _run_and_finish(
     run: Callable[..., Answer], arguments: tuple[Any, ...], finish: Callable[[Answer, Any], T], argument: object
 ) -> T:
     return finish(run(*arguments), argument)
-
-
-def not_begun() -> Error:
-    """The error for a request that was cancelled before it began."""
-    return OperationalError("canceling statement due to user request", sqlstate=states.QUERY_CANCELED)

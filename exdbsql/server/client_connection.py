@@ -9,10 +9,10 @@ import asyncio
 import logging
 from typing import Any, Final
 
+from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.protocol import messages
 from exdbsql.protocol.messages import FrameReader
 from exdbsql.replication import commit_ids
-from exdbsql.scheduling.executors import not_begun
 from exdbsql.scheduling.scheduler import ScheduledConnection, Scheduler
 from exdbsql.schema.errors import Error
 from exdbsql.server.request_handler import Request, RequestHandler
@@ -77,7 +77,7 @@ class ClientConnection(ScheduledConnection[Request]):
         for position, request in enumerate(self._queue):
             if request[0] == request_id:
                 del self._queue[position]
-                self._write(self._handler.refuse(request, not_begun()))
+                self._write(self._handler.refuse(request, StatementCancelled.error()))
                 return
 
     def _refuse(self, error: Error) -> None:

@@ -139,11 +139,8 @@ class SharedDatabase:
         self._check_open()
         if self._service is not None:
             return self._service.database.dictionary
-        session = self._attached_session()
-        try:
+        with contextlib.closing(self._attached_session()) as session:
             return cast("Dictionary", session.dictionary())
-        finally:
-            session.close()
 
     def connect(self, *, plain_values: bool = False) -> Connection:
         """A new connection; one thread uses it at a time.

@@ -117,7 +117,7 @@ class Session:
         self.prepared: dict[str, Prepare] = {}
         self.skipped_roles: set[str] = set()
         self.engine, self.settings = database.engine, Settings()
-        self._database, self._running, self._cluster = database, Cancellation(), NodeCalls(database, self)
+        self._database, self.cancellation, self.cluster = database, Cancellation(), NodeCalls(database, self)
         self.notices: list[Notice] = []
         in_cluster = database.replication is not None
         if database.replication is not None:
@@ -128,12 +128,12 @@ class Session:
             self.settings.report(data_directory=str(database.storage.folder), fsync="on", data_checksums="on")
         if database.backups.awaits_archive is not None:
             self.settings.report(archive_mode="on")
-        locks = SessionCoordination(database, self.settings, self._running, self.notice)
+        locks = SessionCoordination(database, self.settings, self.cancellation, self.notice)
         self.coordination: SessionCoordination = locks
         block = TransactionBlock(database.engine, self.settings, locks, in_cluster=in_cluster)
         self.block: TransactionBlock = block
         block.early = None if database.replication is None else database.replication.log.early
-        guard = self._guard = ConcurrencyGuard(block, self._running, in_cluster=in_cluster)
+        guard = self._guard = ConcurrencyGuard(block, self.cancellation, in_cluster=in_cluster)
         self.consistency: Consistency = Consistency(database, block, guard)
         plans = SessionPlans(database, self.settings, block, guard, self.notice)
         self.plans: SessionPlans = plans
@@ -167,7 +167,7 @@ class Session:
         self.require_superuser, self.require_privilege = plans.require_superuser, plans.require_privilege
         self.require_create, self.check_roles = plans.require_create, plans.authorization.access
         self.check_preparable, self.known_plan, self.redact = plans.check_preparable, plans.known_plan, plans.redact
-        self.check_room = database.watch.check_room
+        self.check_room, self.try_plan = database.watch.check_room, plans.try_plan
         self.mark_provisional, self.is_logged = plans.mark_provisional, self.forecast.is_logged
         self.host = block.given_values.host = SessionHost(self, database, guard, committer)
         if database.engine.memory_limit is not None:
@@ -255,14 +255,9 @@ class Session:
         return self.pipeline.last_query
 
     @property
-    def cluster(self) -> NodeCalls:
-        """The cluster's calls."""
-        return self._cluster
-
-    @property
     def transaction_state(self) -> str:
         """ "idle", "open", "failed" or "disconnected"."""
-        if self._running.has_ended:
+        if self.cancellation.has_ended:
             return DISCONNECTED
         if not self.block.is_open:
             return IDLE
@@ -271,7 +266,7 @@ class Session:
     @property
     def is_running(self) -> bool:
         """Whether a statement is in progress."""
-        return bool(self._running.thread) or self.streams.is_sending
+        return bool(self.cancellation.thread) or self.streams.is_sending
 
     @property
     def state(self) -> str:
@@ -305,24 +300,19 @@ class Session:
         notices, self.notices = self.notices, []
         return [notice.full_text for notice in notices]
 
-    @property
-    def cancellation(self) -> Cancellation:
-        """The cancellation state of the running statement."""
-        return self._running
-
     def cancel(self) -> None:
         """From another thread, stop the current statement, COPY, undecided exchange or barrier."""
         copying = self.copying
         if copying is not None:
             copying.cancel()
-        self._cluster.cancel()
-        self._running.cancel()
+        self.cluster.cancel()
+        self.cancellation.cancel()
 
     def begin_shutdown(self) -> bool:
         """Refuse new statements and cancel the running one, from any thread. Return whether the session is idle."""
-        if self._running.end_when_at_rest():
+        if self.cancellation.end_when_at_rest():
             return True
-        self._running.cancel()
+        self.cancellation.cancel()
         return False
 
     def end(self, timeout_s: float) -> None:
@@ -348,11 +338,11 @@ class Session:
 
     def after_fork(self) -> None:
         """End the session in a forked process. There is no rollback, because the parent owns the transaction."""
-        self._running.end()
+        self.cancellation.end()
 
     def close(self) -> None:
         """Roll back and end. Closing twice is no error."""
-        if not self._running.has_ended:
+        if not self.cancellation.has_ended:
             self._close()
 
     def abandon(self) -> None:
@@ -374,8 +364,8 @@ class Session:
         self.settings.drop_custom()
         self.block.given_values.outdate_constants()
         self.plans.choose_catalog()  # the private plans hold the temporary tables
-        self._running.end()
-        self._database.watch.set(self._running, Limits())
+        self.cancellation.end()
+        self._database.watch.set(self.cancellation, Limits())
         self._database.forget(self)
 
     # --- statements --------------------------------------------------------------------------------------------------
@@ -391,10 +381,6 @@ class Session:
             if found.dictionary is self.dictionary:
                 return found
         raise ProgrammingError("expected a query or a data-modifying statement", sqlstate=states.SYNTAX_ERROR)
-
-    def try_plan(self, sql: str, parameters: Parameters) -> object:
-        """The plan of a text, or None if it is invalid."""
-        return self.plans.try_plan(sql, parameters)
 
     def plan_query(self, sql: str, parameters: Parameters = None) -> PlannedStatement:
         """Like `plan`, for a query that neither changes nor locks rows."""
@@ -497,7 +483,7 @@ class Session:
         self.timer.refresh()
         if (style := self.settings.date_style()) != self.date_style:
             self._guard.use_date_style(style)
-            if executing.get() is self._running:  # The rest of the statement has the new style.
+            if executing.get() is self.cancellation:  # The rest of the statement has the new style.
                 current_date_style.set(style)
             self.plans.choose_catalog()
         self.plans.follow_path()
@@ -512,7 +498,7 @@ class Session:
         memory_kb = kilobytes(self.settings.get("work_mem"))
         memory_bytes = memory_kb * 1024 or self._database.watch.default_work_memory(self.engine.memory_limit)
         limits = Limits(timeout_ms / 1000 if timeout_ms else None, memory_bytes)
-        self._database.watch.set(self._running, limits)
+        self._database.watch.set(self.cancellation, limits)
         self.block.given_values.work_memory = memory_bytes
         self.history_bytes = memory_bytes if self._database.watch.budget is None else HISTORY_BYTES
 

@@ -76,7 +76,7 @@ class _Loop:
             tempfile_suffix=".sql",
         )
         context.history = history.get_strings
-        context.confirm = self._confirmed
+        context.confirm = _ask
 
     def run(self) -> int:
         while True:
@@ -103,9 +103,6 @@ class _Loop:
         return self._session.prompt(
             [("class:prompt", prompt_text(link, self._last_description))], default=self._context.take_unfinished()
         )
-
-    def _confirmed(self, question: str) -> bool:
-        return _ask(question)
 
     def _may_leave(self) -> bool:
         if self._context.link.transaction_state not in ("open", "failed"):

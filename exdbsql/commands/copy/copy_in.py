@@ -72,7 +72,7 @@ class CopyIn:
 
     def __init__(self, session: CopyingSession, copy: Copy) -> None:
         self._session = session
-        self._copy = copy
+        self.statement = copy
         if (
             session.coordination.waits and copy.table not in session.dictionary.views
         ):  # the columns must not change while the rows arrive
@@ -100,11 +100,6 @@ class CopyIn:
         self._received = self._decoded = 0
         self._is_cancelled = False
         session.copying = self
-
-    @property
-    def statement(self) -> Copy:
-        """The parsed statement."""
-        return self._copy
 
     @property
     def width(self) -> int:
@@ -154,14 +149,14 @@ class CopyIn:
         count = self._insert_rows()
         for notice in (*self._reader.notices(), *self._dates.notices()):
             self._session.notice(notice)
-        if self._copy.file is None:
+        if self.statement.file is None:
             self._session.record_copy(count)
         return Shape("COPY"), None, count, None
 
     def _insert_rows(self) -> int:
         while True:
             planned = self._session.plan(self._insert)
-            if not self._fits(_table_of(self._session, self._copy)):
+            if not self._fits(_table_of(self._session, self.statement)):
                 raise type_mismatch([column.name for column in self._columns])
             with suppress(DefinitionsChanged):
                 return self._session.run_batch(planned, range(len(self._pending)), partial(self._run, planned))
@@ -170,7 +165,7 @@ class CopyIn:
         """Whether the parsed rows fit the table after DDL. No lock delays another node's DDL on a node-local table."""
         former = self._table.column_names
         if table.kind is REPLICATED or table.id != self._table.id or table.column_names[: len(former)] != former:
-            return _columns_of(table, self._copy) == self._columns
+            return _columns_of(table, self.statement) == self._columns
         return all(includes(table.column(old.name).type, old.type) for old in self._columns)
 
     def abort(self, reason: str) -> None:
@@ -208,7 +203,7 @@ class CopyIn:
                 rows.append(row)
                 lines.append(self._decoded)
         except DataError as error:
-            error.context = place(self._copy.table, self._decoded + 1)
+            error.context = place(self.statement.table, self._decoded + 1)
             raise
 
     def _keep_rows(self) -> None:
@@ -228,7 +223,7 @@ class CopyIn:
             spill_table(transaction, store)
         if planned.statement.calls_routines:
             return self._insert_each(planned, transaction)
-        if pending.is_spilled and references_itself(_table_of(self._session, self._copy)):
+        if pending.is_spilled and references_itself(_table_of(self._session, self.statement)):
             with self._naming_line(planned, transaction, pending.batches()):
                 return _batch_of(planned).call(transaction, (map(planned.bind, pending.rows()),))
         count = 0
@@ -250,8 +245,8 @@ class CopyIn:
                 transaction.rollback_to(mark)
                 for rows, lines in batches:
                     if (at := _first_wrong(planned, transaction, rows, error.sqlstate)) is not None:
-                        error.context = place(self._copy.table, [*lines][at], value=self._text_of(rows[at]))
-                        if self._copy.options.is_csv and all(value is None for value in rows[at]):
+                        error.context = place(self.statement.table, [*lines][at], value=self._text_of(rows[at]))
+                        if self.statement.options.is_csv and all(value is None for value in rows[at]):
                             error.hint = BLANK_LINE
                         break
             raise
@@ -271,13 +266,13 @@ class CopyIn:
             return _batch_of(planned).call(transaction, (bound(),))
         except Error as error:
             for row, line in current:
-                where = place(self._copy.table, line, value=self._text_of(row))
+                where = place(self.statement.table, line, value=self._text_of(row))
                 error.context = f"{error.context}\n{where}" if error.context else where
             raise
 
     def _text_of(self, row: tuple[Any, ...]) -> str:
         columns = self._columns
-        options = replace(self._copy.options, encoding="utf-8")
+        options = replace(self.statement.options, encoding="utf-8")
         writer = RowWriter([column.name for column in columns], [column.type for column in columns], options)
         return writer.text([row]).decode().rstrip("\n")
 

@@ -327,8 +327,8 @@ class StatementCache:
         self._origin: StatementCache | None = None  # keeps the shared cache in `_in_use`
         self._catalog = catalog
         self.user_functions = user_functions or UserFunctions()
-        self._planner = Planner(catalog, self.user_functions, path, shared)
-        self._planner.make_room = budget.add_plan
+        self.planner = Planner(catalog, self.user_functions, path, shared)
+        self.planner.make_room = budget.add_plan
         self.planned: dict[str, PlannedStatement] = {}
         self._authorized: dict[object, dict[str, PlannedStatement]] = {}
         self._last_found: tuple[str, PlannedStatement] | None = None
@@ -378,18 +378,18 @@ class StatementCache:
         if self._catalog.dictionary is not self._dictionary:
             self.forget()
         if words[:1] == ("DO",):
-            return PlannedStatement(plan_do(self._planner, sql))
+            return PlannedStatement(plan_do(self.planner, sql))
         parameters = adapt(parameters)  # an array has no truth value
         if parameters and sql in self._only_typed:
             return self._typed_plan(sql, self._only_typed[sql], parameters)
         try:
-            planned = self._of(self._planner.prepare(sql))
+            planned = self._of(self.planner.prepare(sql))
         except (ProgrammingError, NotSupportedError) as error:
             if (control := read_refused(sql, error)) is not None:
                 return control
             if not parameters or error.sqlstate not in _TYPE_ERRORS:
                 raise
-            placeholders = self._planner.placeholders(sql)
+            placeholders = self.planner.placeholders(sql)
             planned = self._typed_plan(sql, placeholders, parameters)
             self._keep(self._only_typed, sql, placeholders)
             return planned
@@ -397,18 +397,13 @@ class StatementCache:
             self._keep(self.planned, sql, planned, len(planned.literals))
         return planned
 
-    @property
-    def planner(self) -> Planner:
-        """Plans the statements of routines."""
-        return self._planner
-
     def _keep(self, cache: dict[str, Any], sql: str, entry: object, literals: int = 0) -> None:
         self._budget.add_text(_ENTRY_BYTES + 2 * getsizeof(sql) + _LITERAL_BYTES * literals)
         _remember(cache, sql, entry)
 
     def for_catalog(self, catalog: Catalog) -> "StatementCache":
         """A cache for a session's private catalog. It shares the plans that are valid for both catalogs."""
-        made = StatementCache(catalog, self._budget, self.user_functions, self.path, self._planner)
+        made = StatementCache(catalog, self._budget, self.user_functions, self.path, self.planner)
         made._origin = self
         return made
 
@@ -433,7 +428,7 @@ class StatementCache:
 
     def _typed_plan(self, sql: str, placeholders: Placeholders, parameters: Parameters) -> PlannedStatement:
         types = tuple(map(own_type, in_order(placeholders, parameters)))
-        return self._of(self._planner.prepare(sql, types))
+        return self._of(self.planner.prepare(sql, types))
 
     def find_shape(self, sql: str) -> PlannedStatement | None:
         """Bind the literals of a text to an existing plan. Repeating the last call costs nothing."""
@@ -442,7 +437,7 @@ class StatementCache:
             return last[1]
         if dictionary is not self._dictionary:
             self.forget()
-        bound = self._planner.find(sql)
+        bound = self.planner.find(sql)
         if bound is None:
             return None
         planned = self._of(bound)
@@ -488,7 +483,7 @@ class StatementCache:
     def evict_plans(self) -> None:
         """Discard the plans of this search path, and the caches of unused paths."""
         self._other_paths.clear()
-        self._planner.forget()
+        self.planner.forget()
         self._clear_texts()
         self._bases.clear()
 
@@ -500,7 +495,7 @@ class StatementCache:
     def forget(self) -> None:
         """After DDL, release the statements that hold dropped tables."""
         for cache in self._of_all_paths():
-            cache._planner.release_dropped()
+            cache.planner.release_dropped()
             cache._clear()
 
     def _of_all_paths(self) -> list["StatementCache"]:

@@ -8,7 +8,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
-from exdbsql.engine.log.io_errors import io_error
+from exdbsql.backup.files import file_errors
 from exdbsql.engine.query.catalog.oids import TABLESPACE
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
@@ -57,13 +57,11 @@ class FileListings:
 
 
 def _segments(folder: Path, suffixes: Iterable[tuple[Path, str]]) -> Rows:
-    try:
+    with file_errors(folder):
         for path, suffix in sorted(suffixes):
             with suppress(FileNotFoundError):  # A checkpoint may have deleted it.
                 status = path.stat()
                 yield _row(path.stem.zfill(24) + suffix, status.st_size, status.st_mtime)
-    except OSError as problem:
-        raise io_error(folder, problem) from None
 
 
 def _row(name: str, size_bytes: int, modified_s: float) -> dict[str, object]:

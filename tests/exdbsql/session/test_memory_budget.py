@@ -152,7 +152,7 @@ def test_the_watchdog_knows_the_command_that_removes_rows(database, monkeypatch)
     session, commands, write = database.open_session(), [], Transaction.write
 
     def record(*arguments):
-        commands.append(session._running.command)
+        commands.append(session.cancellation.command)
         write(*arguments)
 
     session.run("CREATE TABLE many AS SELECT n FROM generate_series(1, 1000) n")
@@ -160,7 +160,7 @@ def test_the_watchdog_knows_the_command_that_removes_rows(database, monkeypatch)
     monkeypatch.setattr(Transaction, "write", record)
     session.run("DELETE FROM many WHERE n > 500")
     session.run("TRUNCATE many")
-    assert (commands, session._running.command) == (["DELETE", "TRUNCATE"], "")
+    assert (commands, session.cancellation.command) == (["DELETE", "TRUNCATE"], "")
 
 
 @pytest.mark.parametrize(
