@@ -8,10 +8,8 @@ import stat
 from exdbsql.auth.authenticator import AuthPolicy
 from exdbsql.auth.tls import ServerCertificate
 from exdbsql.common.address import parse_address
-from exdbsql.daemon.config import NodeConfig
-from exdbsql.schema import sqlstate as states
+from exdbsql.daemon.config import NodeConfig, file_error
 from exdbsql.schema.credentials.passwords import make_verifier, parse_verifier
-from exdbsql.schema.errors import InterfaceError
 from exdbsql.schema.files.encodings import decode_file
 
 log = logging.getLogger("exdbsql.auth")
@@ -64,13 +62,11 @@ def _initial_verifier(config: NodeConfig) -> str | None:
                 log.warning("every user can read the administrator's password in %s: set its mode to 0600", path)
         except (OSError, ValueError) as error:
             why = error.strerror if isinstance(error, OSError) else "it is not text"
-            raise InterfaceError(
-                f"sql.{key} cannot be read: {why}", sqlstate=states.CONFIG_FILE_ERROR, file=str(path)
-            ) from None
+            raise file_error(path, f"sql.{key} cannot be read: {why}") from None
     else:
         return None
     if not password:
-        raise InterfaceError(f"sql.{key} is empty", sqlstate=states.CONFIG_FILE_ERROR, file=str(path))
+        raise file_error(path, f"sql.{key} is empty")
     return password if parse_verifier(password) else make_verifier(password)
 
 

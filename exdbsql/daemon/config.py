@@ -73,19 +73,19 @@ def _checked(text: str, lowest_port: int) -> Address:
         raise ValueError(error.message) from None
 
 
-def _size(text: str) -> str:
-    size_bytes(text)
-    return text
+def _seconds(duration: str) -> int:
+    found = re.fullmatch(r"([1-9][0-9]{0,4}) ?(s|min|h|d)", duration)
+    if found is None:
+        raise ValueError(f'expected a duration such as "30s", "15min", "6h" or "1d", not {duration!r}')
+    return int(found[1]) * {"s": 1, "min": 60, "h": 3600, "d": 86400}[found[2]]
 
 
-def _duration(text: str) -> str:
-    _seconds(text)
-    return text
+def _accepted_by(parse: Callable[[str], object]) -> AfterValidator:
+    def check(text: str) -> str:
+        parse(text)
+        return text
 
-
-def _share_of_memory(text: str) -> str:
-    budget_bytes(text)
-    return text
+    return AfterValidator(check)
 
 
 def _local_path(text: str) -> str:
@@ -96,6 +96,8 @@ def _local_path(text: str) -> str:
     return text
 
 
+Size = Annotated[str, _accepted_by(size_bytes)]
+Duration = Annotated[str, _accepted_by(_seconds)]
 LocalPath = Annotated[str, AfterValidator(_local_path)]
 ListenAddress = Annotated[str, AfterValidator(_address_to_listen)]
 NodeAddress = Annotated[str, AfterValidator(_address_of_node)]
@@ -112,12 +114,12 @@ class DatabaseSection(_Section):
     schema_file: LocalPath = Field(alias="schema", min_length=1)
     state_dir: LocalPath | None = None
     is_disk: bool = False
-    memory: Annotated[str, AfterValidator(_share_of_memory)] | None = None
+    memory: Annotated[str, _accepted_by(budget_bytes)] | None = None
     db_segment_size: int = Field(default=0, ge=0)
     storage: StorageOption = "auto"
-    table_budget: Annotated[str, AfterValidator(_size)] | None = None
-    disk_cache: Annotated[str, AfterValidator(_size)] | None = None
-    history_limit: Annotated[str, AfterValidator(_size)] | None = None
+    table_budget: Size | None = None
+    disk_cache: Size | None = None
+    history_limit: Size | None = None
     is_debug: bool = False
 
     def storage_settings(self) -> StorageSettings:
@@ -177,13 +179,7 @@ class HttpSection(_Section):
 
 
 class _ScheduleSection(_Section):
-    interval: str
-
-    @field_validator("interval")
-    @classmethod
-    def _is_duration(cls, text: str) -> str:
-        _seconds(text)
-        return text
+    interval: Duration
 
     @property
     def interval_s(self) -> int:
@@ -195,7 +191,7 @@ class BackupSection(_ScheduleSection):
     """``[backup]``: scheduled backups."""
 
     directory: LocalPath = Field(min_length=1)
-    interval: str = "1d"
+    interval: Duration = "1d"
     keep: int = Field(default=7, ge=1)
     all_nodes: bool = False
 
@@ -204,8 +200,8 @@ class ArchiveSection(_Section):
     """``[archive]``: continuous archiving."""
 
     url: str = Field(min_length=1)
-    retention: Annotated[str, AfterValidator(_duration)] = "7d"
-    backup_interval: Annotated[str, AfterValidator(_duration)] = "1d"
+    retention: Duration = "7d"
+    backup_interval: Duration = "1d"
     recipients: list[str] = []
 
     def parameters(self, resolve: Callable[[str], Path]) -> ArchiveParams:
@@ -219,7 +215,7 @@ class _TablesSection(_ScheduleSection):
     database: str | None = Field(default=None, min_length=1)
     tables: list[Annotated[str, Field(min_length=1)]] | None = None
     nodes: list[Annotated[int, Field(ge=0)]] | None = None
-    interval: str = "1min"
+    interval: Duration = "1min"
     where: str | dict[str, str] | None = None
 
     @field_validator("tables", "nodes", mode="before")
@@ -266,13 +262,6 @@ def _check_condition(condition: object) -> None:
     except Error as error:
         note = "; $1 is the ID of the receiving or evicting node" if {"{", "$"} & set(condition) else ""
         raise ValueError(f"invalid condition {condition!r}: {error.message}{note}") from None
-
-
-def _seconds(duration: str) -> int:
-    found = re.fullmatch(r"([1-9][0-9]{0,4}) ?(s|min|h|d)", duration)
-    if found is None:
-        raise ValueError(f'expected a duration such as "30s", "15min", "6h" or "1d", not {duration!r}')
-    return int(found[1]) * {"s": 1, "min": 60, "h": 3600, "d": 86400}[found[2]]
 
 
 class LogSection(_Section):
@@ -394,9 +383,9 @@ def _read_secret(key: str, path: Path) -> str:
             log.warning("every user can read the cluster secret in %s: set its mode to 0600", path)
     except (OSError, UnicodeError) as error:
         why = error.strerror if isinstance(error, OSError) else "it is not text"
-        raise _wrong(path, f"cluster.{key} cannot be read: {why}") from None
+        raise file_error(path, f"cluster.{key} cannot be read: {why}") from None
     except InvalidParameterError as error:
-        raise _wrong(path, error.message) from None
+        raise file_error(path, error.message) from None
     return secret
 
 
@@ -479,13 +468,13 @@ def read_config(path: Path) -> dict[str, Any]:
     try:
         text = decode_file(path.read_bytes())
     except FileNotFoundError:
-        raise _wrong(path, "no such file", hint="`exdbsql init --nodes 3 DIR` writes configurations") from None
+        raise file_error(path, "no such file", hint="`exdbsql init --nodes 3 DIR` writes configurations") from None
     except (OSError, UnicodeError) as error:
-        raise _wrong(path, f"cannot be read: {error}") from None
+        raise file_error(path, f"cannot be read: {error}") from None
     try:
         return tomllib.loads(text.replace("\r\n", "\n").replace("\r", "\n"))
     except tomllib.TOMLDecodeError as error:
-        raise _wrong(path, f"not TOML: {error}", hint=_syntax_hint(text, error)) from None
+        raise file_error(path, f"not TOML: {error}", hint=_syntax_hint(text, error)) from None
 
 
 def _syntax_hint(text: str, error: tomllib.TOMLDecodeError) -> str | None:
@@ -507,15 +496,16 @@ def check_config(values: dict[str, Any], path: Path) -> NodeConfig:
         InterfaceError: as :func:`load_config`.
     """
     if "path" in values:
-        raise _wrong(path, "path: unknown key")
+        raise file_error(path, "path: unknown key")
     try:
         return NodeConfig.model_validate({**values, "path": path})
     except ValidationError as error:
         first, *others = [_explain(item) for item in error.errors()]
-        raise _wrong(path, first, detail="; ".join(others) or None) from None
+        raise file_error(path, first, detail="; ".join(others) or None) from None
 
 
-def _wrong(path: Path, message: str, *, detail: str | None = None, hint: str | None = None) -> InterfaceError:
+def file_error(path: Path, message: str, *, detail: str | None = None, hint: str | None = None) -> InterfaceError:
+    """The error for a configuration file, or for a file that it names."""
     return InterfaceError(message, sqlstate=states.CONFIG_FILE_ERROR, detail=detail, hint=hint, file=str(path))
 
 

@@ -21,8 +21,8 @@ from typing import Final
 from exdbsql.daemon import deployment
 from exdbsql.daemon.certificates import Authority
 from exdbsql.daemon.config import read_config
-from exdbsql.daemon.deployment import CERTIFICATE_DAYS, MANIFEST, Manifest, invalid, read_text
-from exdbsql.daemon.generated_files import replace_file
+from exdbsql.daemon.deployment import CERTIFICATE_DAYS, MANIFEST, Manifest, read_text
+from exdbsql.daemon.generated_files import invalid, replace_file
 from exdbsql.daemon.site_roles import GROUP, SAMPLE_GRANTS, SAMPLE_POLICIES
 from exdbsql.daemon.site_schedules import SAMPLE_SCHEMA
 from exdbsql.schema.credentials.passwords import make_verifier

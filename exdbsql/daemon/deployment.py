@@ -22,14 +22,12 @@ from exdbsql.cluster.core.messages import MAX_MEMBERS
 from exdbsql.cluster.parameters import MIN_SECRET_LENGTH
 from exdbsql.common.address import Address
 from exdbsql.daemon.certificates import Authority, expiry_of, new_key
-from exdbsql.daemon.generated_files import create_files, replace_file
+from exdbsql.daemon.generated_files import create_files, invalid, replace_file
 from exdbsql.daemon.initialize import InitPlan
 from exdbsql.daemon.new_node import with_settings_of
 from exdbsql.daemon.ports import LOOPBACK
 from exdbsql.daemon.site_roles import ADMIT_SCRIPT, GROUP, SAMPLE_GRANTS, SAMPLE_POLICIES, admit_script
 from exdbsql.daemon.site_schedules import SAMPLE_SCHEMA, hub_schedules, read_schedules, sample_schedules
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import InterfaceError
 
 CERTIFICATE_DAYS: Final = 365
 
@@ -414,8 +412,3 @@ def _checked_host(text: str) -> str:
         hint = "Set ports with --sql-port and --cluster-port." if ":" in host else None
         raise invalid(f"{text!r} is not the name or IP address of a host", hint)
     return str(address)
-
-
-def invalid(message: str, hint: str | None = None) -> InterfaceError:
-    """The error for a wrong argument or file."""
-    return InterfaceError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE, hint=hint)

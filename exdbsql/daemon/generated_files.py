@@ -62,3 +62,8 @@ def _create(path: Path, text: str, undo: ExitStack, mode: int = 0o666) -> None:
         file.write(text)
         file.flush()
         sync_file(file.fileno())
+
+
+def invalid(message: str, hint: str | None = None) -> InterfaceError:
+    """The error for a wrong argument or file."""
+    return InterfaceError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE, hint=hint)

@@ -9,9 +9,7 @@ from dataclasses import dataclass
 from itertools import combinations
 from pathlib import Path
 
-from exdbsql.daemon.generated_files import create_files
-from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import InterfaceError
+from exdbsql.daemon.generated_files import create_files, invalid
 
 SAMPLE_SCHEMA = """\
 -- The initial schema. Every node must start with the same schema. Later DDL on any node is replicated.
@@ -106,22 +104,20 @@ class InitPlan:
             InterfaceError: no nodes, ports that run into each other or out of range.
         """
         if not 1 <= self.nodes <= 64:
-            raise _bad(f"a cluster must have between 1 and 64 nodes, not {self.nodes}")
+            raise invalid(f"a cluster must have between 1 and 64 nodes, not {self.nodes}")
         if not 1 <= len(self.name) <= 63:
-            raise _bad(f"a database name must have between 1 and 63 characters, not {len(self.name)}")
+            raise invalid(f"a database name must have between 1 and 63 characters, not {len(self.name)}")
         bases = {"SQL": self.sql_port, "cluster": self.cluster_port}
         if self.http_port is not None:
             bases["HTTP"] = self.http_port
         for base in bases.values():
             if not 1 <= base <= 65535 - self.nodes + 1:
-                raise _bad(f"ports {base} to {base + self.nodes - 1} are not all between 1 and 65535")
+                raise invalid(f"ports {base} to {base + self.nodes - 1} are not all between 1 and 65535")
         for (one, first), (other, second) in combinations(bases.items(), 2):
             if abs(first - second) < self.nodes:
-                raise _bad(f"{one} ports from {first} and {other} ports from {second} overlap for {self.nodes} nodes")
-
-
-def _bad(message: str) -> InterfaceError:
-    return InterfaceError(message, sqlstate=states.INVALID_PARAMETER_VALUE)
+                raise invalid(
+                    f"{one} ports from {first} and {other} ports from {second} overlap for {self.nodes} nodes"
+                )
 
 
 def write_cluster(folder: str | Path, plan: InitPlan, schema: str = SAMPLE_SCHEMA) -> list[Path]:

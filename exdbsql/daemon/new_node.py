@@ -16,10 +16,8 @@ from typing import Any, Final
 from exdbsql.cluster.core.messages import MAX_MEMBERS
 from exdbsql.common.address import Address, parse_address
 from exdbsql.daemon.config import NodeConfig, check_config, read_config
-from exdbsql.daemon.generated_files import create_files
+from exdbsql.daemon.generated_files import create_files, invalid
 from exdbsql.daemon.ports import ports_free
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import InterfaceError
 
 _HEADER: Final = """\
 # Node {node_id}, with the settings of {model}. Start it with:  exdbsql serve -c node{node_id}.toml
@@ -44,7 +42,7 @@ def add_local_node(folder: Path) -> Path:
     configs = [check_config(read_config(path), path) for path in paths]
     sections = [(config.cluster, config) for config in configs if config.cluster is not None]
     if not sections:
-        raise _refused(
+        raise invalid(
             f"{folder} holds no configuration of a cluster node", "Give the folder that `exdbsql init` wrote."
         )
     cluster, model = max(sections, key=lambda pair: pair[0].nodeId)
@@ -53,9 +51,9 @@ def add_local_node(folder: Path) -> Path:
         members += other.nodes[len(members) :]
     node_id, own = len(members), members[cluster.nodeId].addr
     if node_id >= MAX_MEMBERS:
-        raise _refused(f"a cluster has at most {MAX_MEMBERS} nodes")
+        raise invalid(f"a cluster has at most {MAX_MEMBERS} nodes")
     if own.startswith("/"):
-        raise _refused(f"{model.path} uses a Unix socket, and add-node needs TCP addresses")
+        raise invalid(f"{model.path} uses a Unix socket, and add-node needs TCP addresses")
     step = _free_step(_ports(model), {port for config in configs for port in _ports(config)})
 
     values = _settings(model.path)
@@ -67,7 +65,7 @@ def add_local_node(folder: Path) -> Path:
         parent = os.path.dirname(model.database.state_dir.rstrip("/"))  # pathlib would drop the "./" of "./s3:/"
         state = values["database"]["state_dir"] = os.path.join(parent, f"state{node_id}")
         if any(model.resolve(state).glob("*")):
-            raise _refused(f"{model.resolve(state)} is not empty", "A new node starts without data. Move it away.")
+            raise invalid(f"{model.resolve(state)} is not empty", "A new node starts without data. Move it away.")
 
     name = f"node{node_id}.toml"
     text = _HEADER.format(node_id=node_id, model=model.path.name) + "".join(_toml_lines(values))
@@ -118,7 +116,7 @@ def _free_step(ports: set[int], configured: set[int]) -> int:
         shifted = {port + step for port in ports}
         if not shifted & configured and ports_free(shifted):
             return step
-    raise _refused(f"there are no free ports above {', '.join(map(str, sorted(ports)))}")
+    raise invalid(f"there are no free ports above {', '.join(map(str, sorted(ports)))}")
 
 
 def _shifted(text: str, step: int) -> str:
@@ -142,7 +140,3 @@ def _toml_value(value: object) -> str:
     if isinstance(value, dict):
         return f"{{ {', '.join(f'{key} = {_toml_value(item)}' for key, item in value.items())} }}"
     return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")  # only TOML must escape DEL
-
-
-def _refused(message: str, hint: str | None = None) -> InterfaceError:
-    return InterfaceError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE, hint=hint)

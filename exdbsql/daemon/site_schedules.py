@@ -6,9 +6,7 @@ import tomllib
 from pathlib import Path
 from typing import Final
 
-from exdbsql.daemon.config import check_config, read_config
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import InterfaceError
+from exdbsql.daemon.config import check_config, file_error, read_config
 from exdbsql.schema.files.encodings import decode_file
 
 SAMPLE_SCHEMA: Final = """\
@@ -84,16 +82,16 @@ def read_schedules(path: Path, hub: list[int]) -> str:
     """Check a file with the schedules of a site, and return its text with the comments. Raises InterfaceError."""
     values = read_config(path)
     if not values:
-        raise _wrong(path, "the file has no schedule")
+        raise file_error(path, "the file has no schedule")
     text = re.sub(r"\r\n?", "\n", decode_file(path.read_bytes()))
     # A key before the first header would become a part of the section after which the text is appended.
     if values.keys() - _SECTIONS or not re.match(r"(?>\s|#.*)*+\[", text):
-        raise _wrong(path, "the schedules of a site can only have [[scatter]], [[gather]] and [[evict]] sections")
+        raise file_error(path, "the schedules of a site can only have [[scatter]], [[gather]] and [[evict]] sections")
     check_config(_minimal_config(max(hub, default=0) + 1) | values, path)
     for kind, sections in values.items():
         for place, section in enumerate(sections):
             if "nodes" not in section or not set(section["nodes"]) <= set(hub):
-                raise _wrong(path, f"{kind}[{place}].nodes: a site reaches only the hub; write nodes = {hub}")
+                raise file_error(path, f"{kind}[{place}].nodes: a site reaches only the hub; write nodes = {hub}")
     return text.rstrip() + "\n"
 
 
@@ -101,7 +99,3 @@ def _minimal_config(node_id: int) -> dict[str, object]:
     """The required sections, without which schedules cannot be checked."""
     nodes = [{"addr": f"node{other}:5600"} for other in range(node_id + 1)]
     return {"database": {"name": "exdb", "schema": "schema.sql"}, "cluster": {"nodeId": node_id, "nodes": nodes}}
-
-
-def _wrong(path: Path, message: str) -> InterfaceError:
-    return InterfaceError(message, sqlstate=sqlstate.CONFIG_FILE_ERROR, file=str(path))

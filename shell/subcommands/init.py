@@ -136,7 +136,8 @@ def _init_deployment(
 
 
 def _add_site(folder: Path, name: str, schedules: Path | None, must_be_confined: bool) -> None:
-    from exdbsql.daemon.deployment import add_host, invalid, open_deployment, sql_addresses
+    from exdbsql.daemon.deployment import add_host, open_deployment, sql_addresses
+    from exdbsql.daemon.generated_files import invalid
     from exdbsql.daemon.site_roles import ADMIT_SCRIPT
 
     is_confined = open_deployment(folder)[0].is_confined
