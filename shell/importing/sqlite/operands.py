@@ -5,7 +5,7 @@ from typing import Final
 from sqlglot import ErrorLevel, exp
 
 from exdbsql.shell.importing.sqlite.spellings import MIXED, OPAQUE, TIMES, kind_of_type
-from exdbsql.shell.importing.translation.expressions import Node, UntranslatableError
+from exdbsql.shell.importing.translation.expressions import Node, UntranslatableError, type_of
 from exdbsql.shell.importing.translation.templates import build
 
 # A "decimal" is an integer in some rows of SQLite, and a floating-point number in others.
@@ -15,11 +15,6 @@ _STANDARD_TEXT: Final = {
     "timestamp": "replace(to_char(a, 'YYYY-MM-DD HH24:MI:SS.US'), '.000000', '')",
     "timestamptz": "replace(to_char(a AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US'), '.000000', '')",
 }
-
-
-def type_of(node: Node) -> str:
-    """Returns the type of an expression, with its spelling."""
-    return str(node.type.sql("postgres")).lower() if node.type else "unknown"
 
 
 def kind(node: Node) -> str:

@@ -96,7 +96,7 @@ class Translator:
             names = [spelling.get(name, name) for name in tree.named_selects]
             _rename(tree, used, self.differences)
             tree = self._rewritten(tree)
-            types = [_type_name(each.unalias()) for each in tree.selects]
+            types = [type_of(each.unalias()) for each in tree.selects]
             return Query(_print(tree), list(map(Column, names, types)))
 
     def _tree(self, source: str | Node) -> Node:
@@ -182,7 +182,8 @@ def _data_type(name: str) -> Node:
     return exp.DataType.build(name, dialect="postgres", udt=True)
 
 
-def _type_name(node: Node) -> str:
+def type_of(node: Node) -> str:
+    """Returns the name of the node's type in lower case, or "unknown"."""
     return str(node.type.sql("postgres")) if node.type else "unknown"
 
 
