@@ -419,13 +419,9 @@ class Database(EngineState):
     def stats(self) -> dict[str, Any]:
         """Figures for an operator: rows, versions kept, open transactions, positions, memory."""
         return {
-            "version": self.head[0],
-            "applied_position": self.head[1],
             "open_transactions": len(self.snapshots),
-            "oldest_snapshot": self.snapshots.oldest_floor(),
             "rows": {name: store.count() for name, store in self.tables.items()},
             "version_chains": {name: store.version_count() for name, store in self.tables.items()},
             "certification_keys": sum(len(store.touched) for store in self.tables.values()),
             "memory_used": self.memory_used + self.scan_bytes,
-            "memory_limit": self.memory_limit,
         }

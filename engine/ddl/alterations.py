@@ -159,11 +159,7 @@ def _row_change(
         follow = RowMapping(kept_sources(statement, old, new)).row_change(old, new)
         return accepted if follow is None else lambda row: accepted(follow(row))
     change = compiler().change_function(old, Definitions(before, _NO_TABLES), parts, new.column_names)
-
-    def changed(row: Row) -> Row:
-        return accepted(change(row, transaction))
-
-    return changed
+    return lambda row: accepted(change(row, transaction))
 
 
 def kept_sources(step: DdlStatement, old: Table, new: Table) -> tuple[Source, ...]:

@@ -169,13 +169,7 @@ class Reference:
             and any(v is None for v in value)
             and not all(v is None for v in value)
         ):
-            raise IntegrityError(
-                f'insert or update on table "{self.child.name}" violates foreign key constraint "{self.key.name}"',
-                sqlstate=FOREIGN_KEY_VIOLATION,
-                detail="MATCH FULL does not allow mixing of null and nonnull key values.",
-                table=self.child.name,
-                constraint=self.key.name,
-            )
+            raise self._child_violation("MATCH FULL does not allow mixing of null and nonnull key values.")
 
     # What a transaction sees; ConflictError where another one has made the table anew, without the rows of this snapshot and buffer
 
@@ -263,10 +257,14 @@ class Reference:
 
     def missing_parent(self, value: Value) -> IntegrityError:
         """Return the error for a reference to a missing row."""
+        key, parent = self._text(self.key.columns, value), (self.whole or self).parent
+        return self._child_violation(f'Key {key} is not present in table "{parent.name}".')
+
+    def _child_violation(self, detail: str) -> IntegrityError:
         return IntegrityError(
             f'insert or update on table "{self.child.name}" violates foreign key constraint "{self.key.name}"',
             sqlstate=FOREIGN_KEY_VIOLATION,
-            detail=f'Key {self._text(self.key.columns, value)} is not present in table "{(self.whole or self).parent.name}".',
+            detail=detail,
             table=self.child.name,
             constraint=self.key.name,
         )
