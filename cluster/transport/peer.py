@@ -1,11 +1,14 @@
 """The transport's state for one peer: its connections in both directions and the frames queued for them."""
 
 import asyncio
+from dataclasses import field
 
 from exdbsql.cluster.transport.frames import CONTROL, SITE_CHANNELS, bulk_channel
 from exdbsql.cluster.transport.link import Link
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 
+@lazy_dataclass(eq=False, repr=False)
 class Peer:
     """The connections with one node.
 
@@ -29,43 +32,24 @@ class Peer:
         dialling: by channel, the task that keeps the outgoing connection.
     """
 
-    __slots__ = (
-        "addr",
-        "advertised_addr",
-        "cluster_id",
-        "configured_addr",
-        "dialling",
-        "has_dialled",
-        "incarnation",
-        "incoming",
-        "is_one_way",
-        "is_site",
-        "may_be_site",
-        "node_id",
-        "outgoing",
-        "rebuffs",
-        "unreachable",
-        "up",
-        "waiting",
-        "wanted",
-    )
-
-    def __init__(self, node_id: int, configured_addr: str = "") -> None:
-        self.node_id = node_id
-        self.addr = ""
-        self.configured_addr = configured_addr
-        self.advertised_addr = ""
-        self.unreachable: set[str] = set()
-        self.incarnation = self.rebuffs = 0
-        self.cluster_id = 0
-        self.up = False
-        self.wanted = False
-        self.is_site = self.is_one_way = self.may_be_site = False
-        self.has_dialled = asyncio.Event()
-        self.outgoing: dict[str, Link] = {}
-        self.incoming: dict[str, Link] = {}
-        self.waiting: dict[str, list[bytes]] = {}
-        self.dialling: dict[str, asyncio.Task[None]] = {}
+    node_id: int
+    configured_addr: str = ""
+    addr: str = ""
+    advertised_addr: str = ""
+    unreachable: set[str] = field(default_factory=set)
+    incarnation: int = 0
+    rebuffs: int = 0
+    cluster_id: int = 0
+    up: bool = False
+    wanted: bool = False
+    is_site: bool = False
+    is_one_way: bool = False
+    may_be_site: bool = False
+    has_dialled: asyncio.Event = field(default_factory=asyncio.Event)
+    outgoing: dict[str, Link] = field(default_factory=dict)
+    incoming: dict[str, Link] = field(default_factory=dict)
+    waiting: dict[str, list[bytes]] = field(default_factory=dict)
+    dialling: dict[str, asyncio.Task[None]] = field(default_factory=dict)
 
     def addresses(self) -> list[str]:
         """The addresses to dial, in order.

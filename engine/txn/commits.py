@@ -8,6 +8,7 @@ DISTRIBUTED tables. Certification cannot see those rows, so they must not change
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import field
 
 from exdbsql.engine.mvcc.base.batches import batches_of
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -57,6 +58,7 @@ class DefinitionChange:
     texts: tuple[str, ...] = ()
 
 
+@lazy_dataclass(eq=False, repr=False)
 class PreparedCommit:
     """A validated commit that awaits its outcome.
 
@@ -73,36 +75,16 @@ class PreparedCommit:
         time_us: the logged time for its dots, or None. A commit must not become newer when recovery repeats it.
     """
 
-    __slots__ = (
-        "costly",
-        "definitions",
-        "is_open",
-        "local_changes",
-        "local_reads",
-        "packed",
-        "reserved_in",
-        "stored_reads",
-        "time_us",
-        "write_set",
-    )
-
-    def __init__(
-        self,
-        write_set: WriteSet,
-        local_changes: Changes | None = None,
-        local_reads: ReadSet | None = None,
-        definitions: DefinitionChange | None = None,
-    ) -> None:
-        self.write_set = write_set
-        self.local_changes: Changes = [] if local_changes is None else local_changes
-        self.local_reads = local_reads
-        self.stored_reads: Sequence[object] = ()
-        self.is_open = True
-        self.reserved_in: list[StoredTable] = []
-        self.definitions = definitions
-        self.packed = b""
-        self.time_us: int | None = None
-        self.costly: CostlyKeys | None = None
+    write_set: WriteSet
+    local_changes: Changes = field(default_factory=list)
+    local_reads: ReadSet | None = None
+    definitions: DefinitionChange | None = None
+    stored_reads: Sequence[object] = ()
+    is_open: bool = True
+    reserved_in: list[StoredTable] = field(default_factory=list)
+    packed: bytes = b""
+    time_us: int | None = None
+    costly: CostlyKeys | None = None
 
     @property
     def kept_changes(self) -> Changes:

@@ -5,6 +5,7 @@ Names use regclass syntax: ``seq``, ``"Seq"``, ``public.seq``.
 
 from collections.abc import Callable, Iterator
 from copy import copy
+from dataclasses import field
 from itertools import islice
 from random import Random
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
@@ -16,7 +17,7 @@ from exdbsql.schema.lexer.identifiers import did_you_mean, fold, truncate_name
 from exdbsql.schema.lexer.stored_names import is_temporary_name
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey
-from exdbsql.schema.model.search_path import DEFAULT_PATH
+from exdbsql.schema.model.search_path import DEFAULT_PATH, SearchPath
 from exdbsql.schema.model.table import Sequence
 from exdbsql.schema.sqlstate import (
     OBJECT_NOT_IN_PREREQUISITE_STATE,
@@ -24,6 +25,7 @@ from exdbsql.schema.sqlstate import (
     UNDEFINED_TABLE,
     WRONG_OBJECT_TYPE,
 )
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.values.date_style import DateStyle
 from exdbsql.schema.values.uuids import random_uuid
@@ -88,6 +90,7 @@ class OrderedSource(Protocol):
         """The leader's position of a sequence, or None if this node's must do."""
 
 
+@lazy_dataclass(eq=False, repr=False)
 class SessionValues:
     """The sequence values and settings that a session's statements can read.
 
@@ -112,45 +115,25 @@ class SessionValues:
         work_memory: the bytes that a statement may take, or None.
     """
 
-    __slots__ = (
-        "by_id",
-        "constants",
-        "current_user",
-        "former",
-        "generator",
-        "host",
-        "is_copy",
-        "is_replica",
-        "is_seeded",
-        "last",
-        "last_copy",
-        "lock_leaf",
-        "locker",
-        "path",
-        "session_user",
-        "setting_state",
-        "settings",
-        "statement",
-        "work_memory",
-    )
-
-    def __init__(self) -> None:
-        self.by_id: dict[int, int] = {}
-        self.current_user = self.session_user = SUPERUSER
-        self.path = DEFAULT_PATH
-        self.constants: dict[object, tuple[Any, ...]] = {}
-        self.setting_state: object = None
-        self.generator: Random | None = None
-        self.is_copy = self.is_replica = self.is_seeded = False
-        self.last: int | None = None
-        self.locker: RowLocker | None = None
-        self.lock_leaf: Callable[[Any], None] | None = None
-        self.host: RoutineHost | None = None
-        self.settings: SessionSettings | None = None
-        self.work_memory: int | None = None
-        self.statement: dict[int, list[Any]] | None = None
-        self.last_copy: SessionValues | None = None
-        self.former: dict[int, Iterator[Any]] = {}
+    by_id: dict[int, int] = field(default_factory=dict)
+    current_user: str = SUPERUSER
+    session_user: str = SUPERUSER
+    path: SearchPath = DEFAULT_PATH
+    constants: dict[object, tuple[Any, ...]] = field(default_factory=dict)
+    setting_state: object = None
+    generator: Random | None = None
+    is_copy: bool = False
+    is_replica: bool = False
+    is_seeded: bool = False
+    last: int | None = None
+    locker: "RowLocker | None" = None
+    lock_leaf: Callable[[Any], None] | None = None
+    host: "RoutineHost | None" = None
+    settings: SessionSettings | None = None
+    work_memory: int | None = None
+    statement: dict[int, list[Any]] | None = None
+    last_copy: "SessionValues | None" = None
+    former: dict[int, Iterator[Any]] = field(default_factory=dict)
 
     def run_as(self, role: str, work: Callable[[], T], *, restricted: bool = False) -> T:
         """Call `work` with `role` as the current user. All code that runs on behalf of another role goes through here.

@@ -12,7 +12,7 @@ weaker comparison. For parameters, computed values and bounds, the planner's `tr
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Sequence
-from dataclasses import fields, replace
+from dataclasses import field, fields, replace
 from functools import partial
 from typing import Any, Final
 
@@ -139,6 +139,7 @@ def _bind_text(table: Table, text: str, dictionary: Dictionary) -> tuple[Stateme
     return context, operators.typed(context, node, expr)
 
 
+@lazy_dataclass(eq=False, repr=False)
 class Matcher:
     """Compares a statement's expressions over one relation with those of an index.
 
@@ -148,19 +149,12 @@ class Matcher:
         decisive: the subset that was compared for equality.
     """
 
-    def __init__(
-        self,
-        context: StatementContext | None,
-        rel: int,
-        truth: Truth | None = None,
-        pinnable: Container[int] | None = None,
-    ) -> None:
-        self.pinnable = pinnable
-        self.context = context
-        self.truth = truth
-        self.rel = rel
-        self.pinned: set[int] = set()
-        self.decisive: set[int] = set()
+    context: StatementContext | None
+    rel: int
+    truth: Truth | None = None
+    pinnable: Container[int] | None = None
+    pinned: set[int] = field(default_factory=set)
+    decisive: set[int] = field(default_factory=set)
 
     def pin(self, *, matched: bool) -> None:
         """Pin the compared literals. If nothing `matched`, pin only the decisive ones."""
