@@ -13,10 +13,11 @@ from typing import Any, Final
 from exdbsql.engine.disk.key_space import BATCH_KEYS
 from exdbsql.engine.mvcc.base.atomic import copy_of
 from exdbsql.engine.mvcc.base.disposal import Disposal
-from exdbsql.engine.mvcc.base.gc_tuning import untrack, untrack_each
-from exdbsql.engine.mvcc.base.versions import Chain, Key, Row, longer
+from exdbsql.engine.mvcc.base.gc_tuning import untrack_each
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import FixedRows, Source
 from exdbsql.engine.mvcc.builds.journal import Journal
+from exdbsql.engine.mvcc.memory.bulk_links import BulkLinks
 from exdbsql.engine.mvcc.memory.index_build import IndexBuild
 from exdbsql.engine.mvcc.memory.scan_cache import forget
 from exdbsql.engine.mvcc.memory.store import MemoryStore
@@ -76,8 +77,7 @@ class StagedRows:
         self._journal: Journal | None = source.new_journal()
         self._changes = list(map(_IndexChange, indexes))
         self._old: dict[Key, Row | None] = {}  # has all written keys
-        self._link: Any = list(longer(None, 0, self._old))  # `apply` sets its version, before any reader can see it.
-        self._linked: dict[Key, Chain] = {}
+        self._links = BulkLinks()
         self._new: dict[Key, Row] = {}
         self._deleted: list[Key] = []
         self.growth = 0
@@ -113,8 +113,7 @@ class StagedRows:
             change.compare(old, batch)
         untrack_each(chain(batch, new.values()))
         self._old.update(old)
-        self._linked.update(dict.fromkeys(old, self._link))
-        untrack(self._linked)
+        self._links.add(self._store, tuple(old))
         self._new.update(new)
         self._deleted += [key for key, row in old.items() if row is not None and key not in new]
         self.growth += size_of(new.values()) - size_of([row for row in old.values() if row is not None])
@@ -162,9 +161,9 @@ class StagedRows:
         return rows is self._rows or not (rows or self._rows)
 
     def changes_for(self, table: StoredTable) -> dict[Index, _IndexChange] | None:
-        """Return the change of each index, or None if the batch is for other rows or indexes."""
+        """Return the change of each index, or None if the batch is for other rows, chains or indexes."""
         left, found = list(self._changes), {}
-        if not self.has_rows_of(table):
+        if not self.has_rows_of(table) or (table.storage is not self._store and table.version_count()):
             return None
         for index in table._all_indexes():
             if (change := next((one for one in left if one.is_for(index)), None)) is None:
@@ -180,8 +179,7 @@ class StagedRows:
         table._journals.note(self._old)
         forget(store, version)
         store._has_gone = True
-        self._link[0] = version
-        store._add_link(self._link, self._linked)
+        self._links.apply(store, version, self._old)
         store._spent.append((version, list(map(Disposal, (self._old, *(one.lost for one in changes.values()))))))
         for index, change in changes.items():
             if change.lost and not index.is_primary:

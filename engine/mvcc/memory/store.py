@@ -22,13 +22,13 @@ from exdbsql.engine.mvcc.base.versions import (
     row_before,
     thinned,
     trimmed,
-    wants_thinning,
 )
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.journal import Journal
 from exdbsql.engine.mvcc.builds.table_build import Conversion, TableBuild
 from exdbsql.engine.mvcc.memory import estimates, history, index_reads, scan_cache, searches, short_scan, table_scans
 from exdbsql.engine.mvcc.memory.apply_code import compile_and_apply
+from exdbsql.engine.mvcc.memory.bulk_links import BulkLinks
 from exdbsql.engine.mvcc.memory.converting_rows import ConvertingRows
 from exdbsql.engine.mvcc.memory.index_build import IndexBuild
 from exdbsql.engine.mvcc.memory.inverted_build import InvertedBuild
@@ -238,26 +238,9 @@ class MemoryStore(MemoryRows):
 
     def _lengthen_chains(self, version: int, keys: Mapping[Key, object], preimage: Preimage) -> None:
         """Store a preimage of many keys."""
-        link = longer(None, version, preimage)
-        self._add_link(link, dict.fromkeys(keys, link))
-
-    def _add_link(self, link: Chain, linked: dict[Key, Chain]) -> None:
-        """Put a link in front of the chains of some keys. The caller gives up `linked`, which has it for each key.
-
-        Keys that share a chain go on to share one. The time grows with the smaller of `linked` and `_chains`.
-        """
-        chains, made = self._chains, dict[int, Chain]()
-        smaller, larger = (chains, linked) if len(chains) < len(linked) else (linked, chains)
-        last, new, is_deep = None, link, False
-        for key in filter(larger.__contains__, smaller):
-            if (chain := chains[key]) is not last:
-                last, new = chain, made.setdefault(id(chain), longer(chain, link[0], link[1]))
-                is_deep = wants_thinning(new)
-            smaller[key] = new
-            if is_deep:
-                self._deep.append(key)
-        larger.update(smaller)
-        self._chains = larger
+        links = BulkLinks()
+        links.add(self, keys)
+        links.apply(self, version, preimage)
 
     # New definitions
 

@@ -12,6 +12,7 @@ from exdbsql.engine.disk.rocks import Rocks
 from exdbsql.engine.mvcc import staged_batch
 from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.memory import staged_rows
+from exdbsql.engine.mvcc.memory.bulk_links import BulkLinks
 from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.index import Index
@@ -245,7 +246,7 @@ def test_staged_entries_follow_other_commits(sessions, commit, index):
 @in_memory
 @pytest.mark.parametrize(
     ("owner", "step"),
-    [(MemoryStore, "_add_link"), (Index, "note_all_gone"), (MemoryStore, "note_growth")],
+    [(BulkLinks, "apply"), (Index, "note_all_gone"), (MemoryStore, "note_growth")],
 )
 def test_an_interrupted_commit_in_memory_is_completed(sessions, commit, monkeypatch, owner, step):
     def interrupt():
@@ -458,3 +459,22 @@ def test_unrelated_ddl_causes_no_check_of_earlier_orphans(sessions):
     other.execute("CREATE TABLE unrelated (n int)")
     con.execute("COMMIT")
     assert other.execute("TABLE o").fetchall() == [(-1, "1")]
+
+
+@in_memory
+@pytest.mark.parametrize("meanwhile", ["", "COMMIT; UPDATE p SET n = 0 WHERE id = 120"])
+def test_keys_with_different_chains_are_linked_ahead(sessions, commit, monkeypatch, meanwhile):
+    """Each snapshot keeps its rows, also if the oldest one ends between the staging and the commit."""
+    (con, oldest), seen, add = sessions, {}, BulkLinks.add
+    engine = con.session.engine
+    run(oldest, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM p")
+    for condition in ("id % 2 = 0", "id % 3 = 0", "id = 7", "id > 90"):
+        con.execute(f"UPDATE p SET n = n + 1 WHERE {condition}")
+        seen[engine.begin()] = engine.table("p").rows_at()
+    locked = []
+    monkeypatch.setattr(BulkLinks, "add", lambda *given: locked.append(engine.commit_lock.locked()) or add(*given))
+    commit(RENAME, meanwhile)
+    assert locked == [False]
+    for reader, rows in seen.items():
+        assert engine.table("p").rows_at(reader.snapshot) == rows
+        reader.end()
