@@ -2,6 +2,7 @@
 
 import logging
 import time
+from collections.abc import Callable
 from typing import Final
 
 from exdbsql.cluster.exchange.tasks import Tasks
@@ -19,11 +20,20 @@ BLOCKED_S: Final = 0.002
 HAND_OVER_S: Final = 0.00005
 """The pause after a slice. Locks are not fair, so a thread that waits for the commit lock might otherwise starve."""
 
+BUSY_S: Final = 0.5
+"""The node counts as busy for this long after it has applied an entry."""
+
 
 class ExchangeWorker:
-    """Runs slices of work while there are tasks."""
+    """Runs slices of work while there are tasks. `applied` returns the index of the last applied entry.
 
-    def __init__(self, tasks: Tasks, machine: HostedMachine) -> None:
+    One step on disk can outlast a slice, and a commit needs many turns of the loop. On a busy node, the worker
+    therefore pauses for as long as a slice has overrun, up to `SLICE_S`. The commit takes several turns meanwhile.
+    """
+
+    def __init__(self, tasks: Tasks, machine: HostedMachine, applied: Callable[[], int]) -> None:
+        self._applied = applied
+        self._seen, self._busy_until = 0, 0.0
         self._machine = machine
         self._tasks = tasks
         self._is_scheduled = False
@@ -45,4 +55,10 @@ class ExchangeWorker:
         except ProtocolError as error:
             log.warning("an exchange was aborted: %s", error.message)
         finally:
-            self.wake(0.0 if advances else BLOCKED_S)
+            self.wake(self._pause_after(end) if advances else BLOCKED_S)
+
+    def _pause_after(self, end: float) -> float:
+        now, applied = time.monotonic(), self._applied()
+        if applied != self._seen:
+            self._seen, self._busy_until = applied, now + BUSY_S
+        return min(now - end, SLICE_S) if end < now < self._busy_until else 0.0

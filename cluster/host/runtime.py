@@ -187,7 +187,7 @@ class Runtime:
         self._why_no_leader = ""
         self.proposals = Proposals(self.replica)
         self.coordinator = ExchangeCoordinator(self.node_id, secrets.randbits(63), store, self)
-        self._exchange_worker = ExchangeWorker(self.coordinator.tasks, machine)
+        self._exchange_worker = ExchangeWorker(self.coordinator.tasks, machine, lambda: self.replica.core.applied)
         self.apply_wait = ApplyWait(self, secrets.randbits(62))
         self.peer_calls = PeerCalls(self.send_control, self.send_bulk)
         bounds = params.window or ClusterWindow()
