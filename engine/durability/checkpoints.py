@@ -242,14 +242,14 @@ class Checkpoints:
         """Start a checkpoint, discarding any unfinished one. With `if_due`, only one of several threads does.
 
         `make` starts a segment and takes the snapshot. Its failure does not affect the commit, which is already in the
-        log.
+        log. A member calls without `if_due`, and all its commits wait meanwhile, so `advance` writes its records.
         """
         with self._writing:
             if if_due and not self.is_due:
                 return
             self._abandon()
             try:
-                self._is_beginning = self._database.disk.is_open and self.is_due
+                self._is_beginning = if_due and self._database.disk.is_open
                 self._start(make)
                 if self._is_beginning and resident_bytes([*self._database.tables_by_id.values()]) < _FEW_RESIDENT:
                     self._write(BRIEF)

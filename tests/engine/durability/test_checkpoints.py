@@ -25,3 +25,15 @@ def test_a_brief_step_ends_after_its_cpu_time(tmp_path, monkeypatch, is_brief, r
         storage._checkpoints.begin(lambda: (file, b"head", records))
         storage._checkpoints.advance(is_brief=is_brief, least_bytes=checkpoints.BRIEF)
         assert file.write.call_count == 1 + written
+
+
+@pytest.mark.rocksdb
+@pytest.mark.parametrize("is_member", [True, False])
+def test_a_member_leaves_the_records_to_later_steps(tmp_path, monkeypatch, is_member):
+    file = Mock()
+    monkeypatch.setattr(checkpoints, "Ticker", Mock(Ticker))
+    monkeypatch.setattr(checkpoints.Checkpoints, "is_due", True)
+    with closing(Storage.open(tmp_path / "db")) as storage:
+        storage._checkpoints._database.disk.new_space().write([(b"key", b"value")])
+        storage._checkpoints.begin(lambda: (file, b"head", (b"record" for _ in range(3))), if_due=not is_member)
+        assert (file.write.call_count, file.finish.call_count) == ((1, 0) if is_member else (4, 1))
