@@ -19,6 +19,7 @@ from functools import cached_property, partial
 from itertools import count
 from math import inf
 from pathlib import Path
+from time import monotonic, sleep
 from typing import Final, TypeVar
 
 from exdbsql.engine.disk import forks
@@ -38,11 +39,16 @@ from exdbsql.engine.disk.ticker import Ticker
 from exdbsql.schema.files.shortages import awaiting_descriptors
 from exdbsql.schema.sqlstate import INSUFFICIENT_RESOURCES, IO_ERROR
 from exdbsql.schema.threads.locks import new_reentrant_lock
+from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.threads.supervisor import PROCESS, Supervisor, Task
 
 T = TypeVar("T")
 
 DEFAULT_MEMORY: Final = 256 << 20
+
+QUICK_FLUSH_BYTES: Final = 2 << 20
+LONGEST_FLUSH_S: Final = 5.0
+_FLUSH_POLL_S: Final = 0.001
 
 _LAST_NUMBER: Final = 256**PREFIX_BYTES - 1
 _ROOM_TEST_BYTES: Final = 256 << 10
@@ -388,6 +394,25 @@ class Disk:
         """Write the buffers to files, which shortens the next `save`."""
         if self.is_open:
             self.rocks.flush()
+
+    def flush_ahead(self) -> bool:
+        """Flush large buffers in the background, and return whether any are left.
+
+        A `save` and an ingestion flush the buffers while commits wait. Their callers first repeat this call.
+        """
+        with suppress(DiskError):  # The later flush reports it.
+            if self.unflushed_bytes() > QUICK_FLUSH_BYTES:
+                if not (buffers := self.rocks.buffers).waiting():
+                    buffers.begin_flush()
+                return buffers.failure is None
+        return False
+
+    def flush_steps(self) -> Steps[None]:
+        """Repeat `flush_ahead` for a limited time, because others can fill the buffers again."""
+        end = monotonic() + LONGEST_FLUSH_S
+        while self.flush_ahead() and monotonic() < end:
+            sleep(_FLUSH_POLL_S)
+            yield 0
 
     def save(self, folder: Path) -> Inventory:
         """Create a folder with a synced copy of all key spaces."""

@@ -5,13 +5,11 @@ files of deleted data. Against that stands the cost of a checkpoint, which write
 """
 
 from collections.abc import Callable
-from contextlib import suppress
 from pathlib import Path
 from time import monotonic
 from typing import Final
 
-from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.disk.disk import LONGEST_FLUSH_S, Disk
 from exdbsql.engine.durability.table_files import obsolete_bytes
 from exdbsql.engine.log.wal import WriteAheadLog
 
@@ -21,8 +19,6 @@ IDLE_WORK_S: Final = 0.1
 
 OBSOLETE_BYTES: Final = 1 << 20
 _BUSY_OBSOLETE_SHARE: Final = 0.5
-_QUICK_FLUSH_BYTES: Final = 4 << 20
-_LONGEST_FLUSH_S: Final = 5.0
 _IDLE_TICKS: Final = 2
 _AFTER_FAILURE_S: Final = 10.0
 
@@ -47,14 +43,11 @@ class DiskSchedule:
         return self._is_wanted and monotonic() >= self._retry_at
 
     def has_flushed(self) -> bool:
-        """Begin to flush large write buffers, and return False until that has ended. Commits would wait for it later."""
-        disk = self._disk
-        with suppress(DiskError):  # the checkpoint reports it
-            if self._flush_ends is None and disk.unflushed_bytes() > _QUICK_FLUSH_BYTES:
-                self._flush_ends = monotonic() + _LONGEST_FLUSH_S
-                disk.rocks.buffers.begin_flush()
-            return self._flush_ends is None or monotonic() > self._flush_ends or not disk.rocks.buffers.waiting()
-        return True
+        """Return False while `Disk.flush_ahead` is at work, for a limited time."""
+        if not self._disk.flush_ahead():
+            return True
+        self._flush_ends = self._flush_ends or monotonic() + LONGEST_FLUSH_S
+        return monotonic() > self._flush_ends
 
     def replaces_damage(self) -> bool:
         """Whether a checkpoint should begin because a recovery would read a damaged file."""

@@ -74,7 +74,8 @@ def stage(targets: Sequence[Target], built: Mapping[Index, Build]) -> Steps[None
             files.add(space, pairs)
             yield 0
         files.finish()
-        disk.flush()  # The ingestion then has little to flush.
+        yield from disk.flush_steps()
+        disk.flush()  # A failure is reported before the commit.
         for batch in batches:
             batch.files = files, len(batches)
 
@@ -248,7 +249,7 @@ class StagedBatch:
         return len(datas)
 
     def read_for_journals(self, table: StoredTable, writes: SpilledWrites) -> Steps[None]:
-        """Read the replaced rows if a build follows the table. Otherwise the commit would do so under its lock."""
+        """Read the replaced rows if a build follows the table."""
         if table._journals and self._is_journaled(writes) and not self._replaced:
             replaced: dict[Key, Row | None] = {}
             for keys in writes.batches():
@@ -290,9 +291,10 @@ class StagedBatch:
     def open_generation(self, store: DiskStore, ended: Contents, version: int, writes: SpilledWrites) -> "StagedBatch":
         """Give the table the generation that will take the changes, and return this batch. The call may be repeated."""
         if store._contents is ended:
+            sum(self.read_for_journals(store.table, writes))  # for a build that began after the staging
             self._count(store.table, contents := ended.fork(), writes)
             if self._is_journaled(writes):
-                store.table._journals.note(self._replaced or writes, self._replaced)
+                store.table._journals.note(self._replaced, self._replaced)
                 contents.lineage = ended.lineage
             store._begin_generation(version, contents, writes)
         store.attach()

@@ -21,6 +21,7 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.garbage import Garbage
 from exdbsql.engine.mvcc.staged_batch import apply_spilled
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.replication.pieces import piece_rows
 from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange, numbered
 from exdbsql.engine.txn.disk_faults import halting
 from exdbsql.schema.distribution.dot_set import Dot
@@ -116,6 +117,8 @@ class Installation:
             for dots in one.dot_batches():
                 assign_dots(one.store, list(dots), _numbered(one, list(dots.values()), new_dots))
                 yield self._pending.advance(len(dots)) if one.store.is_on_disk else len(dots)
+        if self._on_disk:  # The dots have filled the write buffers.
+            yield from (piece_rows() for _ in self._database.disk.flush_steps())
         # A commit between the steps may fill an empty table, which then needs another kind of batch.
         for _ in range(_MOST_STAGINGS):
             yield from self._pending.stage()

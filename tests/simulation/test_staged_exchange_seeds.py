@@ -58,6 +58,17 @@ def test_nodes_may_place_a_table_differently(kind, seeds):
     assert sum(run_kind(seed, kind).spills for seed in seeds) > 0
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["placed", "placed-durable"])
+def test_commits_and_kills_while_an_exchange_awaits_a_flush(kind, monkeypatch):
+    flushes = []
+    monkeypatch.setattr("exdbsql.engine.mvcc.staged_batch.FEW_ROWS", 0)
+    monkeypatch.setattr("exdbsql.engine.disk.disk.Disk.flush_steps", lambda disk: flushes.append(1) or [0] * 5)
+    for seed in (1, 6, 8):
+        run_kind(seed, kind)
+    assert flushes
+
+
 @pytest.mark.soak
 @pytest.mark.parametrize(
     ("bug", "first", "says"),

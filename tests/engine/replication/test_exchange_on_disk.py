@@ -13,6 +13,7 @@ from exdbsql.cluster.exchange import frames
 from exdbsql.engine.ddl.rehearsal import rehearse_transaction
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.disk.sorted_files import SortedFiles
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log import redo
 from exdbsql.engine.mvcc.disk.store import DiskStore
@@ -334,3 +335,16 @@ def test_the_memory_of_an_exchange_does_not_grow_with_its_rows(start, monkeypatc
 
     small = peak(2000)
     assert peak(6000) < small + 4000 * 30
+
+
+def test_the_dots_are_flushed_before_the_step_that_ingests_the_rows(start, monkeypatch):
+    source, target, unflushed, ingest = start(), start(), [], SortedFiles.ingest
+    source.load(1, 600)
+    target.load(0, 0)
+    monkeypatch.setattr("exdbsql.engine.disk.disk.QUICK_FLUSH_BYTES", 8000)
+    monkeypatch.setattr("exdbsql.engine.disk.disk.LONGEST_FLUSH_S", 600)
+    disk = target.engine.disk
+    monkeypatch.setattr(SortedFiles, "ingest", lambda files: unflushed.append(disk.unflushed_bytes()) or ingest(files))
+    run_steps(target.pull(source))
+    assert max(unflushed) <= 8000
+    assert target.store.count() == 601
