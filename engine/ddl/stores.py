@@ -147,7 +147,7 @@ def _fits_old_rows(store: StoredTable, old: StoredTable, mapping: RowMapping) ->
     """
     before, after = (expanded(one.definition).columns for one in (old, store))
     required = {source.position for column, source in zip(after, mapping.sources, strict=True) if column.not_null}
-    indexed = {at for index in old.indexes.values() for at in getattr(index, "inputs", index.positions)}
+    indexed = {at for index in old.indexes.values() for at in index.inputs}
     return store.former is not None and all(before[at].not_null for at in indexed & required)
 
 

@@ -327,7 +327,7 @@ def _changed_chunks(index: Index | None, changes: list[_Change]) -> Iterator[tup
 
 
 def _entry_writes(index: Index, changes: Iterable[_Change]) -> Iterator[tuple[bytes, bytes | None]]:
-    value_of, inputs = index.stored_value_of, getattr(index, "inputs", index.positions)
+    value_of, inputs = index.stored_value_of, index.inputs
     for stored_key, _, old, row in changes:
         if old and row and not any(map(is_not, map(old.__getitem__, inputs), map(row.__getitem__, inputs))):
             continue

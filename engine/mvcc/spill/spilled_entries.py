@@ -38,7 +38,7 @@ class SpilledEntries:
     def __init__(self, index: Index, space: KeySpace, failed_row: Row | None = None) -> None:
         self.index, self.space, self.failed_row = index, space, failed_row
         self.identity, self.is_distinct = identity_of(index), False
-        self.inputs = tuple(getattr(index, "inputs", index.positions))
+        self.inputs = tuple(index.inputs)
 
     def of(self, stored_keys: Collection[bytes], rows: Collection[Row]) -> list[tuple[bytes, bytes]]:
         """Return the entries of some rows, each with its stored key."""

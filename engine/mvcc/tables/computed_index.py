@@ -72,7 +72,6 @@ class ComputedIndex(Index):
         compile: compiles its definition again, with the overrides that are active then.
         recipe: equal for indexes that give all rows the same entries.
         variants: the state that :class:`~exdbsql.engine.txn.certification.IndexRules` keep for it.
-        inputs: the positions of the columns on which a value may depend.
         is_constraint: whether it is unique or belongs to an EXCLUDE constraint.
         known: the values that running commits have computed for a costly index.
         created_at: the log position from which every origin has had the index, as far as this node knows.
@@ -86,7 +85,6 @@ class ComputedIndex(Index):
         "compile",
         "created_at",
         "failure",
-        "inputs",
         "is_constraint",
         "is_lenient",
         "is_reviewed",

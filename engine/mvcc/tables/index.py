@@ -66,6 +66,7 @@ class Index:
         definition: its columns with their directions.
         columns: names of its columns.
         positions: of its columns in a row.
+        inputs: the positions of the columns on which a value may depend.
         unique: whether no two rows may share a value without NULL.
         split: the number of columns that identify a group; 0 for a single-column index.
         order: how its values are ordered.
@@ -95,6 +96,7 @@ class Index:
         "definition",
         "disposal",
         "finds_all",
+        "inputs",
         "is_costly",
         "is_functional",
         "is_usable",
@@ -137,6 +139,7 @@ class Index:
         self.nulls_equal = nulls_equal
         self.columns = tuple(column.name for column in columns)
         self.positions = () if computed else store.definition.column_positions(self.columns)
+        self.inputs: Sequence[int] = self.positions
         self.width = len(columns)
         if computed:
             parts, value_of = computed

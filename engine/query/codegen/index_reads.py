@@ -125,7 +125,7 @@ class IndexReads:
             return ""
         if isinstance(access, p.RangeAccess) and access.is_ordered:
             index = index_of(self.module.database.table(self.table), access)
-            columns = columns.union(getattr(index, "inputs", index.positions))
+            columns = columns.union(index.inputs)
         return f", columns={self.module.constant(columns)}"
 
     def _call(self, method: str, access: p.Access, arguments: str) -> str:

@@ -93,7 +93,7 @@ def _spill(transaction: "Transaction", store: StoredTable, is_on_disk: bool) -> 
 
 def _keeps_entries(store: StoredTable, writes: Writes) -> bool:
     """Whether a sample has only updates of columns without an index."""
-    indexed = {at for index in store.secondary_indexes() for at in getattr(index, "inputs", index.positions)}
+    indexed = {at for index in store.secondary_indexes() for at in index.inputs}
     return store.is_committed and all(
         row and (old := store.newest(key)) and all(row[at] is old[at] for at in indexed)
         for key, row in islice(writes.items(), 0, None, len(writes) // _SAMPLED_ROWS)
