@@ -35,7 +35,6 @@ from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table, TableKind
-from exdbsql.schema.versioning.merged_columns import one_sided_joins
 from exdbsql.schema.versioning.overrides import overriding
 
 STATEMENT: Final = "ddl"
@@ -51,8 +50,7 @@ _LEVEL_1_MARK: Final = "\n/* coercion rules 2 */"
 
 def under_rules_of(texts: Sequence[str], work: Callable[..., T], *arguments: Any, **options: Any) -> T:
     """Call `work`, which applies the logged `texts`, under the rules that they were written under."""
-    rules = LEVEL_1_RULES if all(text.endswith(_LEVEL_1_MARK) for text in texts) else LEVEL_0_RULES
-    with overriding(rules), one_sided_joins():
+    with overriding(LEVEL_1_RULES if all(text.endswith(_LEVEL_1_MARK) for text in texts) else LEVEL_0_RULES):
         return work(*arguments, **options)
 
 

@@ -60,7 +60,6 @@ from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.model.table import REPLICATED, Table, TableKind
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
 from exdbsql.schema.types.sql_types import TEXT
-from exdbsql.schema.versioning.merged_columns import or_one_sided
 
 T = TypeVar("T")
 
@@ -133,7 +132,6 @@ def compile_source(source: Source, catalog: Catalog, states: NameStates, planner
         calls_routines=bool(routines) or uses_objects or bound.has_triggers,
         volatile_functions=Lazy(lambda: volatile_functions(evaluated_parts(bound))),
         calls_volatile=calls_volatile,
-        widens_integers=context.widens_integers,
         procedure=context.procedure,
         tables=tuple(table.name for table in with_partitions(database.dictionary, context.tables.values())),
         requirements=tuple(context.requirements),
@@ -255,7 +253,6 @@ def _types(context: StatementContext) -> list[Any]:
     return [slot.type for slot in context.slots]
 
 
-@or_one_sided
 def _plan(
     source: Source,
     database: Catalog,

@@ -104,7 +104,6 @@ class PreparedStatement:
         volatile_functions: the names of the functions that may act, or read the clock or a sequence.
         calls_routines: whether it calls a routine of the dictionary.
         calls_volatile: whether one of these is volatile. It then `writes`, although `written_table` may be None.
-        widens_integers: see `StatementContext`.
         procedure: for CALL, the procedure. The statement returns one row with the values of its inputs.
         sample: the statement whose plan it runs, if it stands for one length of a list of parameters.
         size_bytes: an estimate of the memory that it takes, without further variants.
@@ -149,7 +148,6 @@ class PreparedStatement:
     size_bytes: int = 0
     calls_routines: bool = False
     calls_volatile: bool = False
-    widens_integers: bool = False
     procedure: RoutineCall | None = None
     sample: PreparedStatement | None = field(repr=False, default=None)
     plan_for: Callable[[Execution | None], FreshPlan] | None = field(repr=False, default=None)

@@ -104,20 +104,12 @@ class RowCast:
         targets: the types of the result's fields.
         row_type: the type of the result of `record`.
         mismatch: if given, the rows must have the types of `targets` already. It is the message of the error.
-        mixes_integers: any integer type then passes for another.
     """
 
     def __init__(
-        self,
-        casts: Casts,
-        targets: Sequence[SqlType | None],
-        row_type: SqlType | None = None,
-        mismatch: str = "",
-        *,
-        mixes_integers: bool = False,
+        self, casts: Casts, targets: Sequence[SqlType | None], row_type: SqlType | None = None, mismatch: str = ""
     ) -> None:
         self._casts, self._targets, self._mismatch = casts, targets, mismatch
-        self._mixes_integers = mixes_integers
         self._shape = shape_of(row_type or TEXT)
         self._latest: tuple[Columns | None, RowFunction | None] = None, None
 
@@ -155,7 +147,7 @@ class RowCast:
         details = [
             f"Returned type {one} does not match expected type {other} in column {number}."
             for number, (one, other) in enumerate(zip(given, wanted, strict=False), 1)
-            if one.name != other.name and not (self._mixes_integers and one.is_integer and other.is_integer)
+            if one.name != other.name
         ]
         if len(given) != len(wanted):
             counts = f"({len(given)}) does not match expected column count ({len(wanted)})"

@@ -129,18 +129,15 @@ class ResultRows:
         self._casts, self._declared = casts, declared
         self._type = kind = base_and_domain(declared)[0]
         mismatch = "structure of query does not match function result type"
-        targets = declared_fields(kind) if kind.is_record else [declared]
-        self._exact = RowCast(casts, targets, mismatch=mismatch)
-        self._mixing = RowCast(casts, targets, mismatch=mismatch, mixes_integers=True)
+        self._cast = RowCast(casts, declared_fields(kind) if kind.is_record else [declared], mismatch=mismatch)
 
     def __call__(self, txn: Transaction, statement: NestedStatement, rows: list[Row], values: Row) -> list[Any]:
         columns, kind, declared = _columns(statement), self._type, self._declared
-        cast = self._mixing if statement.widens_integers else self._exact
         if not kind.is_record:
-            return [row[0] for row in cast.rows(txn, columns, rows)]
+            return [row[0] for row in self._cast.rows(txn, columns, rows)]
         if kind.attributes is None:
             return list(map(Record, rows, repeat(Shape(columns))))
-        records = list(map(Record, cast.rows(txn, columns, rows), repeat(shape_of(kind))))
+        records = list(map(Record, self._cast.rows(txn, columns, rows), repeat(shape_of(kind))))
         return records if kind is declared else [self._casts.value(txn, (one, kind), declared) for one in records]
 
 

@@ -28,7 +28,6 @@ from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax.parse import is_utility, parse_statement
 from exdbsql.schema.types.pseudo_types import POLYMORPHIC, VOID
 from exdbsql.schema.types.sql_types import RECORD, TEXT
-from exdbsql.schema.versioning.merged_columns import or_one_sided
 
 _TRANSACTION_CONTROL: Final = frozenset(
     {"BEGIN", "START", "COMMIT", "END", "ROLLBACK", "ABORT", "SAVEPOINT", "RELEASE"}
@@ -136,7 +135,6 @@ def validate_sql(routine: Routine, names: Names, statement: str = "") -> None:
         raise
 
 
-@or_one_sided
 def _checked_columns(text: str, call: RoutineCall | None, names: Names) -> Columns | None:
     parsed = deeply(lambda: parse_statement(text, in_routine=True))
     if call is None:

@@ -158,7 +158,7 @@ class _Statement:
         bound, self.uses = planner.prepare_nested(sql, variables)
         self.record = record_shape(bound.statement.columns or ())
         self.columns = self.record.attributes
-        self.run, self.widens_integers = bound.statement.call, bound.statement.widens_integers
+        self.run = bound.statement.call
 
     def revalidate(self) -> bool:
         return True

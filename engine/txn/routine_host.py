@@ -134,7 +134,6 @@ class NestedStatement(Protocol):
         record: the shape of a ``record`` that takes one of these rows.
         tag: the command, such as SELECT or CREATE TABLE.
         called: the procedure of a CALL, whose result is one row of its output arguments, or 0.
-        widens_integers: a USING column has the wider of two integer types. RETURN QUERY may expect the other.
     """
 
     uses: tuple[Variable, ...]
@@ -142,7 +141,6 @@ class NestedStatement(Protocol):
     record: Shape
     tag: str
     called: Routine | None
-    widens_integers: bool
 
     def revalidate(self) -> bool:
         """Release former catalogs. Return whether it has a plan that is valid for the session's definitions and path."""

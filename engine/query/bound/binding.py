@@ -35,7 +35,6 @@ from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import POLYMORPHIC
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.session_zone import in_utc
-from exdbsql.schema.versioning.merged_columns import or_one_sided
 from exdbsql.schema.versioning.overrides import bind_stored
 
 SELECT: Final = "SELECT "
@@ -125,7 +124,6 @@ def column_names(name: str, dictionary: Dictionary) -> list[str]:
 def qualified_statement(sql: str, routine: Routine | None, names: Names) -> str:
     """A stored query, or a statement of a routine, with the schemas that the operators of extensions need."""
 
-    @or_one_sided
     def bind() -> tuple[syntax.Node, StatementContext]:
         parsed = parse_statement(sql, in_routine=routine is not None)
         context = _context(parsed, names.dictionary, routine)

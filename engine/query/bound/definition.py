@@ -31,7 +31,6 @@ from exdbsql.schema.syntax.parse import ParsedStatement
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.session_zone import in_utc
-from exdbsql.schema.versioning.merged_columns import or_one_sided
 from exdbsql.schema.versioning.overrides import bind_stored, overridable
 
 N = TypeVar("N", bound=syntax.Node)
@@ -51,7 +50,6 @@ class BoundDefinition:
         self.error: Error | None = None
         logs: list[NameLog] = []  # One for the current rules, and one for each fallback.
 
-        @or_one_sided
         def bind() -> list[ParsedStatement]:
             logs.append(NameLog(author))
             return bind_text(stored, dictionary, logs[-1])

@@ -80,7 +80,6 @@ class StatementContext:
     Attributes:
         only_checks: the plan of a definition is made only to validate it or to find its columns.
         mixes_padding: an expression chooses among char(n) values whose padding can differ.
-        widens_integers: a USING column has a wider integer type than the side that its join preserves or lists first.
         layout: set if the text is the sample of one with lists. Their collections count as the last `literals`.
         lifted_values: the values of the text that the sample stands for.
         found_lists, used_lists: the lists that the binder has met, and those that it could extend.
@@ -116,7 +115,6 @@ class StatementContext:
     has_queries_in_from: bool = False
     reads_xmin: bool = False
     mixes_padding: bool = False
-    widens_integers: bool = False
     name_log: NameLog | None = None
     layout: Layout | None = None
     lifted_values: Sequence[Any] = ()
@@ -348,7 +346,6 @@ class StatementContext:
         self.next_rel, self.next_cte = inner.next_rel, inner.next_cte
         self.has_queries_in_from |= inner.has_queries_in_from
         self.reads_xmin |= inner.reads_xmin
-        self.widens_integers |= inner.widens_integers
         self.tables.update(inner.tables)
         self.requirements += [one._replace(role=inner.role) if one.role is None else one for one in inner.requirements]
 

@@ -54,7 +54,6 @@ class NestedPlan:
         self.uses: tuple[Variable, ...] = ()
         self.columns: Columns | None = None
         self.called: Routine | None = None
-        self.widens_integers = False
         self._session, self._stack, self._plans, self._locks = session, stack, session.plans, session.coordination
         self._variables, self._read_only, self._results = variables, read_only, results
         self._tables = {name: row_type for name, (row_type, _) in stack.top.tables.items()}
@@ -89,7 +88,6 @@ class NestedPlan:
             self.record, self._only_inserts = record_shape(statement.columns or ()), planned.only_inserts
             self.columns = None if statement.columns is None else self.record.attributes
             self.called = statement.procedure and statement.procedure.routine
-            self.widens_integers = statement.widens_integers
         self.planned, self.tag, self._bound, self._cache = planned, planned.shape.kind, bound, cache
         self._planner, self.uses = cache.planner.shared, uses
         return planned

@@ -73,7 +73,6 @@ class NestedUtility:
         self.uses: tuple[Variable, ...] = () if query is None else query.uses
         self.columns: Columns | None = None
         self.called: Routine | None = None
-        self.widens_integers = False
         self.sql, self.shape = sql, Shape(self.tag)
         self._host, self._control, self._query = host, control, query
         self._may_begin = not is_dynamic and first_keywords(sql, 2) == ("SET", "TRANSACTION")

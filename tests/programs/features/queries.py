@@ -1,7 +1,6 @@
 """Queries. They are simple, because tests/differential covers expressions and plans."""
 
 from ..generator import feature, listed
-from ..values import NUMBERS
 
 
 @feature(8)
@@ -31,13 +30,6 @@ def join(g):
     key = g.column(left)
     tables = f"{left} a {g.maybe('LEFT ')}JOIN {right} b ON a.{key} = b.{g.column(right, [key.type])}"
     return f"SELECT a.{key}, count(*) AS n FROM {tables} GROUP BY 1"
-
-
-@feature(0.5)
-def join_using(g):
-    left, right = (f"(SELECT {g.column(one, NUMBERS)} AS x FROM {one})" for one in (g.table(), g.table()))
-    kind = g.choice(["INNER", "LEFT", "RIGHT", "FULL"])
-    return f"SELECT x, pg_typeof(x + 0::smallint) FROM {left} a {kind} JOIN {right} b USING (x)"
 
 
 @feature(8)

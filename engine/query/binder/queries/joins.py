@@ -17,7 +17,6 @@ from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.engine.query.semantics.scope import Scope, Source, Visible, joined_source, renamed
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.versioning.merged_columns import use_both_sides
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.queries.from_clause import FromBinder
@@ -146,14 +145,7 @@ class JoinBinder:
         own, target = chosen.expr().type, common_type([a.expr().type, b.expr().type])
         if own is not None and own.is_text and target is not None and target.is_text:
             return self._merged_strings(node, a, b, chosen)
-        if own is None or target is None or own == target or own.is_text:
-            return chosen
-        if target.is_integer and not use_both_sides():
-            return chosen
-        self._context.widens_integers |= target.is_integer
-        if node.kind == "inner" and b.expr().type == target and use_both_sides():  # That side needs no conversion.
-            return b
-        if own.name == target.name:
+        if own is None or target is None or own.name == target.name or own.is_text or target.is_integer:
             return chosen
         return Visible(a.name, None, 0, convert(replace(chosen.expr(), nullable=True), target))
 

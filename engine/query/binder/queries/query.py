@@ -33,7 +33,6 @@ from exdbsql.schema.syntax.parse import parse_query
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import TEXT
 from exdbsql.schema.values.session_zone import in_utc
-from exdbsql.schema.versioning.merged_columns import or_one_sided
 from exdbsql.schema.versioning.overrides import bind_stored
 
 
@@ -87,7 +86,6 @@ class QueryBinder:
     ) -> tuple[StatementContext, Plan]:
         """The plan of a view's query, whose literals are constants, with relation numbers above `rel`."""
 
-        @or_one_sided
         def bind() -> tuple[StatementContext, Plan]:
             tree = parse_query(query)
             inner = self.context.for_stored_text(query, tree, role)

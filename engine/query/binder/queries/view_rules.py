@@ -17,7 +17,6 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_query, parse_statement
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.composite_types import Composite
-from exdbsql.schema.versioning.merged_columns import or_one_sided
 from exdbsql.schema.versioning.overrides import bind_stored
 
 EVENTS: Final = frozenset({"INSERT", "UPDATE", "DELETE"})
@@ -57,7 +56,6 @@ def simple_view(dictionary: Dictionary, view: View) -> SimpleView | str:
     return f"Views {found} are not automatically updatable." if isinstance(found, str) else found
 
 
-@or_one_sided
 def _analyzed(dictionary: Dictionary, view: View) -> SimpleView | str:
     query, no_base = parse_query(view.query), "that do not select from a single table or view"
     if clause := _forbidden_clause(query):
@@ -118,7 +116,6 @@ class Updatability:
         return events | (self.events(simple.base.name, with_triggers, below) & (EVENTS if below else {"DELETE"}))
 
 
-@or_one_sided
 def checked_plan(dictionary: Dictionary, view: View) -> p.Plan:
     """Bind the query of a view by itself, to validate it or to find its columns."""
     parsed = parse_statement(view.query)
