@@ -242,7 +242,7 @@ class Checkpoints:
         """Start a checkpoint, discarding any unfinished one. With `if_due`, only one of several threads does.
 
         `make` starts a segment and takes the snapshot. Its failure does not affect the commit, which is already in the
-        log. A member calls without `if_due`, and all its commits wait meanwhile, so `advance` writes its records.
+        log. Only a call with `if_due` may also write records: the other caller is a cluster member, whose commits wait.
         """
         with self._writing:
             if if_due and not self.is_due:

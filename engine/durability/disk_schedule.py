@@ -44,10 +44,11 @@ class DiskSchedule:
 
     def has_flushed(self) -> bool:
         """Return False while `Disk.flush_ahead` is at work, for a limited time."""
-        if not self._disk.flush_ahead():
+        is_late = self._flush_ends is not None and monotonic() > self._flush_ends
+        if is_late or not self._disk.flush_ahead():
             return True
         self._flush_ends = self._flush_ends or monotonic() + LONGEST_FLUSH_S
-        return monotonic() > self._flush_ends
+        return False
 
     def replaces_damage(self) -> bool:
         """Whether a checkpoint should begin because a recovery would read a damaged file."""

@@ -436,10 +436,11 @@ class NodeStorage:
         """Whether a checkpoint is due."""
         if self._is_replaced:
             return not self._replication.keeps_rows
-        if self.is_alone or not self._checkpoints.is_due or self.engine.unreadable:
+        if self.is_alone or self.engine.unreadable:
             return False
         exchange = self.engine.exchange
-        return not exchange.delays_checkpoint or (exchange.only_awaits_outcomes and self.is_cut_off())
+        may_begin = not exchange.delays_checkpoint or (exchange.only_awaits_outcomes and self.is_cut_off())
+        return may_begin and self._checkpoints.is_due  # in this order, because `is_due` starts flushes
 
     @property
     def is_checkpointing(self) -> bool:

@@ -2,6 +2,7 @@
 
 import shutil
 from concurrent.futures import ThreadPoolExecutor
+from unittest.mock import Mock
 
 import pytest
 
@@ -159,6 +160,13 @@ def test_a_large_exchange_in_doubt_does_not_stop_checkpoints(cluster, monkeypatc
     source, target = (cluster.databases[node].engine.exchange for node in (HUB, SITE))
     list(target.prepare("incoming", [(HUB, list(source.read_changes(target.vectors(["x"]))))]))
     list(target.keep("incoming"))
+    with monkeypatch.context() as connected:  # While the outcome is near, the checkpoint waits and causes no flushes.
+        storage = cluster.databases[SITE].replication.storage
+        connected.setattr(storage, "is_cut_off", lambda: False)
+        connected.setattr(storage.engine.disk, "flush_ahead", flush := Mock())
+        connected.setattr(storage._checkpoints, "_due_at_s", -1)
+        assert not storage.wants_checkpoint
+        flush.assert_not_called()
     cluster.crash(HUB)
     assert target.delays_checkpoint
     logs = list((cluster.folder / str(SITE)).rglob("*.wal"))
