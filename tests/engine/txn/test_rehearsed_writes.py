@@ -478,3 +478,25 @@ def test_keys_with_different_chains_are_linked_ahead(sessions, commit, monkeypat
     for reader, rows in seen.items():
         assert engine.table("p").rows_at(reader.snapshot) == rows
         reader.end()
+
+
+@in_memory
+def test_the_history_before_a_truncation_is_not_restored_under_a_staged_batch(sessions, monkeypatch):
+    """The batch has put all keys into one group, but only some of them have such a history."""
+    monkeypatch.setattr("exdbsql.engine.ddl.truncation.FEW_ROWS", 0)
+    con, other = sessions
+    engine, rows = con.session.engine, con.session.engine.table("p").rows_at()
+    reader = engine.begin()
+    other.execute("TRUNCATE p, c")
+    store, prepare, served = engine.table("p"), staged_rows.StagedRows.prepare, []
+
+    def prepare_and_read(*arguments):
+        yield from prepare(*arguments)
+        served.append(store.storage.serves(reader.snapshot, engine.commit_lock))
+
+    monkeypatch.setattr(staged_rows.StagedRows, "prepare", prepare_and_read)
+    run(con, "BEGIN; INSERT INTO p SELECT g FROM generate_series(-50, 50) g; COMMIT")
+    assert store.storage.serves(reader.snapshot, engine.commit_lock)
+    assert store.rows_at(reader.snapshot) == rows
+    assert served == [False]
+    reader.end()
