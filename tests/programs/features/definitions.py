@@ -36,6 +36,7 @@ QUERIES = (
     "SELECT -a AS k FROM lt WHERE id < 3 ORDER BY b, k LIMIT 1",
     "WITH s AS (SELECT a, b FROM lt) SELECT s.*, c FROM s, lv",
     "SELECT a FROM lt UNION SELECT c FROM lu ORDER BY a",
+    "SELECT a::amount, b::amount FROM lt UNION SELECT c::amount, c FROM lu EXCEPT SELECT 5::amount, 6",
     "SELECT lu, (lu).c, ROW(lu.*)::text FROM lu",
     "SELECT (s.lu).c FROM (SELECT lu FROM lu) s",
     "SELECT (p).*, n(p) AS x FROM lt",
