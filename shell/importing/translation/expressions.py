@@ -183,7 +183,7 @@ def _data_type(name: str) -> Node:
 
 
 def type_of(node: Node) -> str:
-    """Returns the name of the node's type in lower case, or "unknown"."""
+    """Returns the name of the node's type as sqlglot prints it for PostgreSQL, or "unknown"."""
     return str(node.type.sql("postgres")) if node.type else "unknown"
 
 
