@@ -17,7 +17,6 @@ from exdbsql.schema.changes.type_rules import (
 )
 from exdbsql.schema.changes.uses import views_reading
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.object_errors import (
@@ -150,8 +149,7 @@ def comment_on(dictionary: Dictionary, stmt: ddl.CommentOn) -> Dictionary:
     if not dictionary.has_object(stmt.key):
         refuse_system_relation(stmt.key.name, "a comment on")
         raise _nothing_to_comment(dictionary, stmt.key)
-    is_public = stmt.key.kind == "SCHEMA" and bare_name(stmt.key.name) == PUBLIC_SCHEMA
-    return with_entry(dictionary, "comments", stmt.key, stmt.text or ("" if is_public else None))
+    return with_entry(dictionary, "comments", stmt.key, stmt.text or ("" if stmt.key.is_public_schema else None))
 
 
 def _nothing_to_comment(dictionary: Dictionary, key: CommentKey) -> ProgrammingError:

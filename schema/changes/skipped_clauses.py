@@ -1,6 +1,5 @@
 """Removes what release 0.3.0 accepted and did not store: REPLICA IDENTITY, a key's INCLUDE and the comment on public."""
 
-from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name
 from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, SetReplicaIdentity, StorageSetting, UseIndex
 from exdbsql.schema.model.ddl_statements import (
     AlterTable,
@@ -10,8 +9,8 @@ from exdbsql.schema.model.ddl_statements import (
     DdlStatement,
     NoEffect,
 )
-from exdbsql.schema.model.table import Table, UniqueKey
-from exdbsql.schema.model.table_rules import with_constraints
+from exdbsql.schema.model.table import UniqueKey
+from exdbsql.schema.model.table_rules import without_includes
 from exdbsql.schema.structures.copies import replace
 
 
@@ -22,14 +21,9 @@ def without_skipped_clauses(statement: DdlStatement) -> DdlStatement:
             return replace(statement, actions=tuple(map(_released_action, statement.actions)))
         case CreateTable(table):
             return replace(statement, table=without_includes(table))
-        case CommentOn(key) if key.kind == "SCHEMA" and bare_name(key.name) == PUBLIC_SCHEMA:
+        case CommentOn(key) if key.is_public_schema:
             return NoEffect("COMMENT", role=statement.role)
     return statement
-
-
-def without_includes(table: Table) -> Table:
-    """The table whose keys have no INCLUDE."""
-    return with_constraints(table, lambda one: replace(one, include=()) if isinstance(one, UniqueKey) else one)
 
 
 def _released_action(action: AlterAction) -> AlterAction:

@@ -289,9 +289,12 @@ class Dictionary(ABC):
         changed = {one.name for one in {*self.extensions.values()} ^ {*other.extensions.values()}}
         schemas += [f"extension {name} differs, or exists on one side only" for name in sorted(changed)]
         entries = [one for one in changed_optional_entries(self, other) if OPTIONAL_PARTS[one[0]].is_definition]
-        entries = [one for one in entries if self.publications or one[0] != "replica_identities"]
+        mine, theirs = self._definitions(), other._definitions()
+        if not self.publications:  # A start-up schema then skips some clauses, and must match a database that ran them.
+            entries = [one for one in entries if one[0] != "replica_identities"]
+            mine, theirs = mine.without_skipped_clauses(), theirs.without_skipped_clauses()
         schemas += [f"{described_entry(*entry)} differs, or exists on one side only" for entry in entries]
-        return list(map(without_prefixes, schemas + differences(self._definitions(), other._definitions(), sides)))
+        return list(map(without_prefixes, schemas + differences(mine, theirs, sides)))
 
     def _definitions(self) -> Definitions:
         without_ids = {name: replace(table, id=0) for name, table in self.tables.items()}

@@ -15,7 +15,9 @@ from exdbsql.schema.model.printer import (
 from exdbsql.schema.model.routine_printer import create_routine_sql, routine_comment_sql, trigger_sql
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.table import Column, CommentKey, IndexDef, Sequence, Table, UniqueKey, View
+from exdbsql.schema.model.table_rules import without_includes
 from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.sql_types import SqlType
 
 Named = TypeVar("Named")
@@ -32,6 +34,13 @@ class Definitions(NamedTuple):
     comments: Mapping[CommentKey, str]
     routines: Mapping[str, tuple[Routine, ...]]
     triggers: Mapping[str, tuple[Trigger, ...]]
+
+    def without_skipped_clauses(self) -> "Definitions":
+        """The definitions without the INCLUDE of keys and the comment on public."""
+        return self._replace(
+            tables={name: without_includes(table) for name, table in self.tables.items()},
+            comments={key: text for key, text in self.comments.items() if not key.is_public_schema},
+        )
 
 
 class Sides(NamedTuple):
@@ -58,8 +67,13 @@ def differences(mine: Definitions, theirs: Definitions, sides: Sides) -> list[st
 
 
 def _indexes(definitions: Definitions) -> dict[str, IndexDef]:
-    """A start-up schema may have lost the methods of its indexes, and they change no result."""
-    return {name: index.as_btree() for name, index in definitions.indexes.items()}
+    """A start-up schema may have lost the methods of its indexes, which change no result. Nor can it declare padding."""
+
+    def declared(index: IndexDef) -> IndexDef:
+        columns = tuple(replace(one, key_rule=None, ignores_padding=False) for one in index.columns)
+        return replace(index, columns=columns).as_btree()
+
+    return {name: declared(index) for name, index in definitions.indexes.items()}
 
 
 def _compare(
@@ -85,13 +99,7 @@ def _table_differences(what: str, mine: Table, theirs: Table, sides: Sides) -> l
     lines = []
     if mine.kind is not theirs.kind:
         lines.append(_both(what, mine.kind.value, theirs.kind.value, sides))
-    lines += _compare(
-        {column.name: column for column in mine.columns},
-        {column.name: column for column in theirs.columns},
-        f"{what}: column {{}}",
-        sides,
-        _printed(_describe),
-    )
+    lines += _compare(_columns(mine), _columns(theirs), f"{what}: column {{}}", sides, _printed(_describe))
     if not lines and mine.column_names != theirs.column_names:
         lines.append(f"{what}: the column order differs")
     if mine.enforces_references != theirs.enforces_references:
@@ -101,6 +109,15 @@ def _table_differences(what: str, mine: Table, theirs: Table, sides: Sides) -> l
     if mine.primary_key != theirs.primary_key:
         lines.append(_both(what, f"primary key {_key(mine.primary_key)}", _key(theirs.primary_key), sides))
     return lines + _compare(_constraints(mine), _constraints(theirs), f"{what}: constraint {{}}", sides, _printed(str))
+
+
+def _columns(table: Table) -> dict[str, Column]:
+    """A start-up schema cannot declare that a bpchar column keeps its padding, so both forms count as equal."""
+    columns = {one.name: one for one in table.columns}
+    for one in table.columns:
+        if one.keeps_padding or (one.type.element or one.type).trimmed:
+            columns[one.name] = replace(one, type=one.type.unconstrained, key_rule=None)
+    return columns
 
 
 def _constraints(table: Table) -> dict[str, str]:

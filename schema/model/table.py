@@ -11,6 +11,7 @@ from enum import Enum
 from typing import Final, Literal
 
 from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name
 from exdbsql.schema.model.conflict_policy import NO_POLICY, ConflictPolicy
 from exdbsql.schema.model.partitions import PartitionKey, PartitionOf
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -462,3 +463,8 @@ class CommentKey:
     kind: str
     name: str
     part: str = ""
+
+    @property
+    def is_public_schema(self) -> bool:
+        """Whether the object is the schema public of any database."""
+        return self.kind == "SCHEMA" and bare_name(self.name) == PUBLIC_SCHEMA

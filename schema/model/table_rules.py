@@ -240,3 +240,8 @@ def with_constraints(table: Table, change: Callable[[Any], Any]) -> Table:
         checks=tuple(filter(None, map(change, table.checks))),
         foreign_keys=tuple(filter(None, map(change, table.foreign_keys))),
     )
+
+
+def without_includes(table: Table) -> Table:
+    """The table whose keys have no INCLUDE."""
+    return with_constraints(table, lambda one: replace(one, include=()) if isinstance(one, UniqueKey) else one)

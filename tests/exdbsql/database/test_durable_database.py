@@ -352,6 +352,26 @@ def test_an_accepted_schema_stays_valid_after_further_ddl(folder: Path) -> None:
     assert "by_b" in storage.engine.dictionary.to_sql()
 
 
+@pytest.mark.parametrize(
+    "ddl",
+    [
+        "CREATE TABLE t (a int, b int, PRIMARY KEY (a) INCLUDE (b), UNIQUE (b) INCLUDE (a))",
+        "CREATE TABLE t (a int); COMMENT ON SCHEMA public IS 'x'",
+        "CREATE TABLE t (a int); ALTER TABLE t REPLICA IDENTITY FULL",
+        "CREATE TABLE t (a int, b bpchar, c bpchar[]); CREATE INDEX i ON t (b)",
+        "CREATE TABLE t (a int, b text); CREATE UNIQUE INDEX i ON t ((b::bpchar))",
+    ],
+)
+def test_a_schema_matches_the_database_that_ran_its_statements(folder: Path, ddl: str) -> None:
+    with opened(folder) as database, database.connect() as con:
+        for statement in ddl.split(";"):
+            con.execute(statement)
+    Storage.open(folder, exdbsql.load_dictionary(ddl)).close()
+    with pytest.raises(ProgrammingError) as caught:
+        Storage.open(folder, exdbsql.load_dictionary(ddl.replace("a int", "a bigint")))
+    assert caught.value.detail.startswith("table t: column a: integer") and "\n" not in caught.value.detail
+
+
 def test_a_program_may_say_what_it_believes_that_the_definitions_are(folder: Path) -> None:
     made_from, other = (
         exdbsql.load_dictionary(sql) for sql in ("CREATE TABLE t (a integer)", "CREATE TABLE t (a text)")
