@@ -22,6 +22,7 @@ from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.replica.lock_epochs import NO_EPOCH, Epoch
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.schema.isolation.lock_modes import AWAIT_WRITERS, PROBE, RELATIONS
+from exdbsql.schema.memory.disposal import dispose_of
 
 _IN_DOUBT: Final = 2**62
 """Added to the number of an in-doubt proposal, it gives the session number under which its locks are held."""
@@ -184,7 +185,8 @@ class LockClient:
     def release(self, owner: Owner, session_ends: bool = False) -> None:
         """See :meth:`LockTable.release`."""
         self._withdraw(owner)
-        self._held.pop((owner, False), None)
+        for keys in self._held.pop((owner, False), {}).values():
+            dispose_of(keys)
         if session_ends:
             self._held.pop((owner, True), None)
         origin = self._committing.pop(owner, None)

@@ -38,6 +38,7 @@ from exdbsql.schema.isolation.lock_modes import (
     STRONG,
     UNREPORTED,
 )
+from exdbsql.schema.memory.disposal import dispose_of
 
 Owner = tuple[int, int]
 """A node id and a session number."""
@@ -374,7 +375,8 @@ class LockTable:
 
     def _drop(self, space: Space, hold: Hold) -> None:
         holds, owned = self._held.get(space, {}), self._owned[hold[0]]
-        holds.pop(hold, None)
+        if keys := holds.pop(hold, None):
+            dispose_of(keys)
         if not holds:
             self._held.pop(space, None)
         if self._leases:

@@ -13,7 +13,6 @@ from typing import Protocol
 from exdbsql.engine.ddl.dropped_rows import dropped_rows
 from exdbsql.engine.ddl.node_local_rows import another_origin, successors
 from exdbsql.engine.ddl.stores import indexes_for, new_store
-from exdbsql.engine.mvcc.base.disposal import Footprint
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.row_counts import RowCountsByDatabase
@@ -26,6 +25,7 @@ from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
 from exdbsql.engine.txn.rebuilds import RowChange, key_change, loses_key, takes_writes
 from exdbsql.engine.txn.sequences import UNUSED, SequenceValues
 from exdbsql.engine.txn.table_code import SchemaCode
+from exdbsql.schema.memory.disposal import Footprint
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.table import Table, TableKind

@@ -15,7 +15,6 @@ from itertools import chain, islice
 from typing import Final
 
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.mvcc.base.disposal import Disposal
 from exdbsql.engine.mvcc.base.gc_tuning import untrack_each
 from exdbsql.engine.mvcc.base.versions import Key, Row, links, row_at
 from exdbsql.engine.mvcc.builds.slices import untracked_list
@@ -26,6 +25,7 @@ from exdbsql.engine.mvcc.memory import history
 from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.tables.storage import Storage
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.schema.memory.disposal import Disposal
 
 STEP_ROWS: Final = 300
 

@@ -9,7 +9,6 @@ from dataclasses import field
 
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.mvcc.base.derived_rows import Rows, without_keys
-from exdbsql.engine.mvcc.base.disposal import Disposal
 from exdbsql.engine.mvcc.base.gc_tuning import untrack_each
 from exdbsql.engine.mvcc.base.projection import Projection
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -28,6 +27,7 @@ from exdbsql.engine.txn.rebuilds import (
     unique_definitions,
 )
 from exdbsql.engine.txn.row_mapping import RowMapping
+from exdbsql.schema.memory.disposal import Disposal
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass

@@ -6,9 +6,9 @@ from typing import Final
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.key_space import KeySpace
-from exdbsql.engine.mvcc.base.disposal import Disposal
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.schema.errors import ProtocolError
+from exdbsql.schema.memory.disposal import Disposal
 from exdbsql.schema.memory.gc_untracking import untrack_each, untrack_nested
 from exdbsql.schema.types.codec import pack, unpack_tuples
 from exdbsql.schema.types.key_encoding import encode_key

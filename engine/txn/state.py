@@ -16,7 +16,6 @@ from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError, is_damage
 from exdbsql.engine.history.recorder import History
 from exdbsql.engine.log.redo import Merge, Redo
-from exdbsql.engine.mvcc.base.disposal import Footprint
 from exdbsql.engine.mvcc.base.row_sizes import refuse_for_lack_of_memory, refuse_growth
 from exdbsql.engine.mvcc.base.snapshots import SnapshotRegistry
 from exdbsql.engine.mvcc.old_snapshots import OldSnapshots
@@ -52,6 +51,7 @@ from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.distribution.hybrid_clock import wall_clock_us
 from exdbsql.schema.errors import InterfaceError, NotSupportedError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
+from exdbsql.schema.memory.disposal import Footprint
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.system_tables import SYSTEM_TABLES

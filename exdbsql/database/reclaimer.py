@@ -14,8 +14,8 @@ from typing import Final
 from weakref import WeakKeyDictionary, ref
 
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc.base.disposal import Disposal, Footprint
 from exdbsql.schema.memory.collector import collect_all
+from exdbsql.schema.memory.disposal import Disposal, Footprint
 
 WORTH_BYTES: Final = 4 * 2**20
 """Less is left to the next statement and the collector's own runs, unless the disk is full."""

@@ -12,8 +12,10 @@ import pytest
 import exdbsql
 from exdbsql.engine.placement import settings
 from exdbsql.engine.txn import row_locks
+from exdbsql.schema.memory import disposal
 from exdbsql.session.locking import statement_locks
 from exdbsql.session.locking.statement_locks import StatementLocks
+from waiting import eventually
 
 from ..exdbsql.real_nodes import nodes
 
@@ -125,3 +127,17 @@ def test_a_broken_rule_is_found(sessions, monkeypatch, owner, rule, broken, symp
     monkeypatch.setattr(owner, rule, broken)
     with pytest.raises((AssertionError, exdbsql.Error), match=symptom):
         test_seeds(range(40), sessions)
+
+
+def test_released_keys_are_freed_by_another_thread(sessions, monkeypatch):
+    sizes, free = [], disposal._free
+    monkeypatch.setattr(disposal, "LARGE", 4)
+    monkeypatch.setattr(
+        disposal, "_free", lambda given: sizes.extend(len(one) for one in given if type(one) is set) or free(given)
+    )
+    sessions[0].execute("BEGIN")
+    sessions[0].execute("INSERT INTO t SELECT generate_series(1, 9), 0")
+    sessions[0].execute("COMMIT")
+    eventually(lambda: sizes == [9, 9])  # those of the leader's table and of the node's own record
+    for seed in range(5):
+        run_seed(seed, sessions)

@@ -4,12 +4,12 @@ from abc import abstractmethod
 from collections.abc import Callable, Collection
 from typing import Any, Protocol
 
-from exdbsql.engine.mvcc.base.disposal import Disposal
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import Build, Delta, Source
 from exdbsql.engine.mvcc.builds.journal import Journal, Journals
 from exdbsql.engine.mvcc.builds.slices import time_slices
 from exdbsql.schema.errors import Error
+from exdbsql.schema.memory.disposal import Disposal
 from exdbsql.schema.memory.gc_untracking import untrack, untrack_each, untrack_nested
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.steps import Steps

@@ -6,7 +6,6 @@ from typing import Any
 from weakref import ref
 
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.mvcc.base.disposal import Disposal
 from exdbsql.engine.mvcc.base.versions import Key, Row, row_at
 from exdbsql.engine.mvcc.disk import generations
 from exdbsql.engine.mvcc.disk.contents import Contents
@@ -14,6 +13,7 @@ from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import NEWEST, Storage, Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.schema.memory.disposal import Disposal
 
 
 class DiskRows(Storage):

@@ -6,7 +6,6 @@ from itertools import islice
 from typing import Any
 
 from exdbsql.engine.mvcc.base.batches import FIRST_BATCH
-from exdbsql.engine.mvcc.base.disposal import Footprint
 from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import Build, Source
@@ -28,6 +27,7 @@ from exdbsql.engine.mvcc.tables.storage import NEWEST, Inheritance, Select
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error, InternalError
 from exdbsql.schema.memory.allocator import release_when_quiet
+from exdbsql.schema.memory.disposal import Footprint
 
 
 class DiskStore(DiskRows):

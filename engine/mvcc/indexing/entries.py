@@ -8,10 +8,10 @@ from collections.abc import Iterable
 from sys import maxsize
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.base.disposal import LARGE
 from exdbsql.engine.mvcc.base.keys import sorted_values
 from exdbsql.engine.mvcc.base.sorted_set import BLOCK_ENTRIES, Bound, SortedBlocks
 from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.schema.memory.disposal import LARGE
 
 Buckets = dict[Any, Any]
 
@@ -86,7 +86,7 @@ class ColumnEntries:
         return self.buckets
 
     def containers(self) -> list[Any]:
-        """Return the large containers (:mod:`exdbsql.engine.mvcc.base.disposal`)."""
+        """Return the large containers (:mod:`exdbsql.schema.memory.disposal`)."""
         blocks = self.ordered.top[0]
         return [self.buckets, blocks] if len(blocks) * BLOCK_ENTRIES >= LARGE else []
 

@@ -21,11 +21,11 @@ from sys import maxsize
 from types import FunctionType
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.base.disposal import LARGE
 from exdbsql.engine.mvcc.base.keys import TOP, KeyOrder, sorted_values
 from exdbsql.engine.mvcc.base.sorted_set import Bound, SortedBlocks, within
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.indexing.entries import Buckets, add_to_bucket, count_keys, remove_duplicate
+from exdbsql.schema.memory.disposal import LARGE
 
 SMALL_GROUP: Final = 32
 _SMALL_GROUP_OF_OBJECTS: Final = 4
@@ -248,7 +248,7 @@ class GroupedEntries(Mapping[Any, Any]):
             near = (prefixes[-1], not reverse)
 
     def containers(self) -> list[Any]:
-        """Return the large containers (:mod:`exdbsql.engine.mvcc.base.disposal`)."""
+        """Return the large containers (:mod:`exdbsql.schema.memory.disposal`)."""
         return [self.groups, self.suffixes, self.prefixes.top[0]] if self._size >= LARGE else []
 
     # Changes

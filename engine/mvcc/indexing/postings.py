@@ -18,10 +18,10 @@ from math import frexp, inf, ldexp
 from sys import maxsize
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.base.disposal import LARGE
 from exdbsql.engine.mvcc.base.sorted_set import SortedBlocks
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.indexing.operator_classes import Span
+from exdbsql.schema.memory.disposal import LARGE
 
 Terms = Callable[[Any], Iterable[Hashable]]
 
@@ -166,7 +166,7 @@ class Postings:
         self._free: Final[list[int]] = []
 
     def containers(self) -> list[Any]:
-        """Return the large containers (:mod:`exdbsql.engine.mvcc.base.disposal`)."""
+        """Return the large containers (:mod:`exdbsql.schema.memory.disposal`)."""
         return [one for one in (self._numbers, *(part.lists for part in self.parts)) if len(one) >= LARGE]
 
     def size(self) -> int:

@@ -10,7 +10,6 @@ from itertools import chain
 from operator import itemgetter
 from typing import Any, cast
 
-from exdbsql.engine.mvcc.base.disposal import Footprint
 from exdbsql.engine.mvcc.base.projection import Projection
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import FixedRows, Source
@@ -21,6 +20,7 @@ from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import AFTER_ALL
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error
+from exdbsql.schema.memory.disposal import Footprint
 from exdbsql.schema.model.table import Table
 
 

@@ -3,7 +3,6 @@
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from exdbsql.engine.mvcc.base.disposal import Disposal
 from exdbsql.engine.mvcc.base.keys import sorted_values
 from exdbsql.engine.mvcc.base.sorted_set import SortedBlocks
 from exdbsql.engine.mvcc.base.versions import Chain, Key, Row, row_before
@@ -15,6 +14,7 @@ from exdbsql.engine.mvcc.tables.entries_build import EntriesBuild
 from exdbsql.engine.mvcc.tables.exclusion_index import SearchedEntries
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Gone, Index
 from exdbsql.schema.errors import Error
+from exdbsql.schema.memory.disposal import Disposal
 from exdbsql.schema.threads.steps import Steps
 
 

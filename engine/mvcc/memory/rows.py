@@ -22,7 +22,6 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.atomic import copy_of
 from exdbsql.engine.mvcc.base.batches import LARGEST_BATCH
-from exdbsql.engine.mvcc.base.disposal import Disposal
 from exdbsql.engine.mvcc.base.growth import Staggering
 from exdbsql.engine.mvcc.base.versions import (
     Chain,
@@ -36,6 +35,7 @@ from exdbsql.engine.mvcc.memory.scan_replay import ChangedRow, ScanCache
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import NEWEST, Storage, Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.schema.memory.disposal import Disposal
 
 _FEW_KEYS: Final = 16
 

@@ -12,7 +12,6 @@ from typing import Any, Final
 
 from exdbsql.engine.disk.key_space import BATCH_KEYS
 from exdbsql.engine.mvcc.base.atomic import copy_of
-from exdbsql.engine.mvcc.base.disposal import Disposal
 from exdbsql.engine.mvcc.base.gc_tuning import untrack_each
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import FixedRows, Source
@@ -28,6 +27,7 @@ from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error
 from exdbsql.schema.memory.allocator import release_when_quiet
+from exdbsql.schema.memory.disposal import Disposal
 from exdbsql.schema.threads.steps import Steps
 
 MOST_IN_PLACE: Final = 30_000

@@ -8,7 +8,6 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.advisory_work import advisory
 from exdbsql.engine.mvcc.base.batches import CACHED_ROWS
-from exdbsql.engine.mvcc.base.disposal import LARGE, Footprint
 from exdbsql.engine.mvcc.base.gc_tuning import MANY, untrack_each
 from exdbsql.engine.mvcc.base.growth import LARGE_KEYS, Staggering
 from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
@@ -41,6 +40,7 @@ from exdbsql.engine.mvcc.tables.storage import NEWEST, Inheritance
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error, InternalError
 from exdbsql.schema.memory.allocator import release_when_quiet
+from exdbsql.schema.memory.disposal import LARGE, Footprint
 
 _SAMPLED_ROWS: Final = 8
 

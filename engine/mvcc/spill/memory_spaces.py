@@ -9,8 +9,8 @@ from typing import Any, Final
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
 from exdbsql.engine.disk.range_cache import Batch
 from exdbsql.engine.disk.rocks import BATCH_BYTES
-from exdbsql.engine.mvcc.base.disposal import Disposal
 from exdbsql.engine.mvcc.base.sorted_set import SortedBlocks
+from exdbsql.schema.memory.disposal import Disposal
 
 
 class MemorySpace(KeySpace):

@@ -6,13 +6,13 @@ A search holds a mutex and sees the newest values. Their rows are found through 
 from collections.abc import Callable, Container, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from exdbsql.engine.mvcc.base.disposal import LARGE
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.indexing.entries import ColumnEntries, keys_of_bucket
 from exdbsql.engine.mvcc.indexing.grouped_entries import GroupedEntries
 from exdbsql.engine.mvcc.indexing.operator_classes import OperatorClass, Term
 from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex, IndexFunction
 from exdbsql.engine.mvcc.tables.index import OUTSIDE
+from exdbsql.schema.memory.disposal import LARGE
 from exdbsql.schema.model.table import IndexDef
 from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.values.inet import Inet

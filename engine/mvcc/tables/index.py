@@ -19,7 +19,6 @@ from operator import is_not, itemgetter, ne
 from sys import maxsize
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
-from exdbsql.engine.mvcc.base.disposal import Disposal
 from exdbsql.engine.mvcc.base.keys import KeyOrder, KeyPart, has_null, value_reader
 from exdbsql.engine.mvcc.base.row_sizes import KEY_ENTRY_BYTES
 from exdbsql.engine.mvcc.base.sorted_set import Bound, SortedBlocks
@@ -27,6 +26,7 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.indexing.entries import ColumnEntries, keys_of_bucket, keys_of_buckets
 from exdbsql.engine.mvcc.indexing.grouped_entries import GroupedEntries
 from exdbsql.schema.errors import InternalError
+from exdbsql.schema.memory.disposal import Disposal
 from exdbsql.schema.model.table import IndexColumn, Table, UniqueKey
 
 if TYPE_CHECKING:

@@ -11,7 +11,6 @@ from functools import partial
 from itertools import chain, compress, takewhile
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
-from exdbsql.engine.mvcc.base.disposal import Disposal
 from exdbsql.engine.mvcc.base.keys import canonical
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.indexing.built_in_classes import CLASSES
@@ -22,6 +21,7 @@ from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex, IndexFuncti
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Gone, Index, Moves
 from exdbsql.schema.errors import InternalError
+from exdbsql.schema.memory.disposal import Disposal
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import BUILT_IN_METHODS, ORDERED_METHODS, IndexDef, Table
 from exdbsql.schema.types.sql_types import SqlType

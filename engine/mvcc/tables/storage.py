@@ -27,7 +27,6 @@ from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, Final, Protocol, Self
 
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.mvcc.base.disposal import Disposal, Footprint
 from exdbsql.engine.mvcc.base.projection import Projection
 from exdbsql.engine.mvcc.base.sorted_set import Bound
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -40,6 +39,7 @@ from exdbsql.engine.mvcc.tables.inverted_scan import Branch
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.shortcuts import Shortcuts
 from exdbsql.schema.errors import Error
+from exdbsql.schema.memory.disposal import Disposal, Footprint
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.tables.table import StoredTable

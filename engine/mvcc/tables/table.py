@@ -12,7 +12,6 @@ from operator import attrgetter
 from typing import Any, Concatenate, ParamSpec, TypeVar, cast
 
 from exdbsql.engine.mvcc.base.advisory_work import advisory, size_estimator
-from exdbsql.engine.mvcc.base.disposal import Disposal, Footprint
 from exdbsql.engine.mvcc.base.generated_code import indented
 from exdbsql.engine.mvcc.base.reservations import Reservations
 from exdbsql.engine.mvcc.base.row_sizes import row_size_function, rows_size_function
@@ -29,6 +28,7 @@ from exdbsql.engine.mvcc.tables.index import Index, PrimaryIndex
 from exdbsql.engine.mvcc.tables.row_counts import RowCounts
 from exdbsql.engine.mvcc.tables.storage import PLACES, Inheritance, Storage, Writes
 from exdbsql.schema.errors import ProtocolError
+from exdbsql.schema.memory.disposal import Disposal, Footprint
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import Table, TableKind, UniqueKey
 from exdbsql.schema.types.nested_types import structure_to_wire

@@ -13,7 +13,6 @@ import exdbsql.engine.query.prepare  # installs the compiler of index expression
 from exdbsql.engine.builds import pacing
 from exdbsql.engine.builds.builder import AbandonedError, Builder, Builds, Completion, Rehearsal
 from exdbsql.engine.ddl.stores import indexes_for
-from exdbsql.engine.mvcc.base import disposal
 from exdbsql.engine.mvcc.builds import slices
 from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.indexing.operator_classes import Term
@@ -23,6 +22,7 @@ from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.rebuilds import build_index, duplicate_key, rekeyed
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
+from exdbsql.schema.memory import disposal
 from exdbsql.schema.threads.steps import run_steps
 
 COLUMNS = "id int, few int, many int, word text"

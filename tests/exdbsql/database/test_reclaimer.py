@@ -8,8 +8,8 @@ import pytest
 
 from exdbsql.database import reclaimer
 from exdbsql.engine.ddl.definitions import adopt
-from exdbsql.engine.mvcc.base.disposal import Disposal
 from exdbsql.engine.mvcc.tables.overlay import Overlay
+from exdbsql.schema.memory.disposal import Disposal
 from waiting import eventually
 
 ROWS = 300

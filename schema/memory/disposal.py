@@ -1,4 +1,4 @@
-"""Frees the rows and index entries of a large table gradually.
+"""Frees large containers gradually: the rows and index entries of a table, and the locks of a transaction.
 
 Freeing a dict frees all its contents in one call, which keeps the GIL. A short-lived thread therefore takes a second
 reference to each item, drops the container, and then drops the items in small groups. It never changes the container,
@@ -12,7 +12,7 @@ from itertools import islice
 from time import sleep
 from typing import Any, Final, Protocol
 
-from exdbsql.engine.mvcc.base.gc_tuning import untrack
+from exdbsql.schema.memory.gc_untracking import untrack
 from exdbsql.schema.threads.supervisor import PROCESS
 
 LARGE: Final = 50_000
@@ -73,6 +73,13 @@ class _Finalizer:
                 PROCESS.start_bare("disposal", _free, containers)
         except (RuntimeError, TypeError, AttributeError):  # the interpreter is exiting, or `__init__` was interrupted
             pass
+
+
+def dispose_of(keys: set[Any]) -> None:
+    """Free a set gradually if it is large. The caller is about to drop it."""
+    if len(keys) >= LARGE:
+        with suppress(RuntimeError):  # the interpreter is exiting, or has no thread to spare
+            PROCESS.start_bare("disposal", _free, [keys])
 
 
 def _large_containers(contents: Contents) -> list[Any]:
