@@ -5,12 +5,12 @@ each key can precede the commit. Pruning may shorten the chains meanwhile, but n
 Nor may :mod:`.history` lengthen them. The journal of a staged batch detects the former, and prevents the latter.
 """
 
-from collections import defaultdict
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
+from itertools import compress, islice
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.gc_tuning import untrack
-from exdbsql.engine.mvcc.base.versions import Chain, Key, Preimage, longer, wants_thinning
+from exdbsql.engine.mvcc.base.versions import Key, Preimage, longer, wants_thinning
 from exdbsql.engine.mvcc.memory.rows import MemoryRows
 
 _MERGED_PER_LOOPED: Final = 4
@@ -18,44 +18,42 @@ _MERGED_PER_LOOPED: Final = 4
 
 
 class BulkLinks:
-    """The new link of each key. The keys of a group have the same one."""
+    """The new link of each key."""
 
     def __init__(self) -> None:
         self._links: dict[Key, Any] = {}
-        self._groups: list[Collection[Key]] = []
+        self._examples: list[Key] = []  # one key of each link
 
     def add(self, store: MemoryRows, keys: Collection[Key]) -> None:
-        """Give further keys their links. This needs no lock. `keys` must not change until `apply`."""
-        for group in _by_chain(keys, store._chains):
-            shared: list[Any] = []
-            links = dict.fromkeys(group, shared)
-            if self._links:
-                self._links.update(links)
-            else:
-                self._links = links
-            self._groups.append(group)
+        """Give further keys their links. This needs no lock."""
+        if store._chains and any(chains := list(map(store._chains.get, keys))):
+            examples = dict(zip(map(id, chains), keys, strict=True))
+            by_chain: dict[int, list[Any]] = {chain: [] for chain in examples}
+            links = dict(zip(keys, map(by_chain.get, map(id, chains)), strict=True))
+            self._examples += examples.values()
+        else:
+            first: list[Any] = []
+            links = dict.fromkeys(keys, first)
+            self._examples += islice(keys, 1)
+        if self._links:
+            self._links.update(links)
+        else:
+            self._links = links
         untrack(self._links)
 
     def apply(self, store: MemoryRows, version: int, preimage: Preimage) -> None:
         """Fill the links, and then show them to readers. `store` must be that of `add`, or have no chains."""
-        chains, links = store._chains, self._links
-        for group in filter(None, self._groups):
-            key = next(iter(group))
-            link = links[key][:] = longer(chains.get(key), version, preimage)
+        chains, links, deep = store._chains, self._links, set[int]()
+        for key in self._examples:
+            link = links[key]
+            link += longer(chains.get(key), version, preimage)
             if wants_thinning(link):
-                store._deep += group
+                deep.add(id(link))
+        if deep:
+            store._deep += compress(links, map(deep.__contains__, map(id, links.values())))
         if len(chains) * _MERGED_PER_LOOPED < len(links):
             for key, chain in chains.items():
                 links.setdefault(key, chain)
             store._chains = links
         else:
             chains.update(links)
-
-
-def _by_chain(keys: Collection[Key], chains: dict[Key, Chain]) -> Iterable[Collection[Key]]:
-    if not chains or not any(found := list(map(chains.get, keys))):
-        return [keys]
-    groups = defaultdict(list)
-    for key, chain in zip(keys, map(id, found), strict=True):
-        groups[chain].append(key)
-    return groups.values()

@@ -113,7 +113,7 @@ class StagedRows:
             change.compare(old, batch)
         untrack_each(chain(batch, new.values()))
         self._old.update(old)
-        self._links.add(self._store, tuple(old))
+        self._links.add(self._store, old)
         self._new.update(new)
         self._deleted += [key for key, row in old.items() if row is not None and key not in new]
         self.growth += size_of(new.values()) - size_of([row for row in old.values() if row is not None])
