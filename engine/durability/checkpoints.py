@@ -53,6 +53,8 @@ BRIEF: Final = 512 << 10
 """The bytes of a checkpoint that a brief call writes at most, apart from finishing a record."""
 _BRIEF_S: Final = 0.02
 """Narrow rows are slow to encode. Beyond a quarter of `BRIEF`, a brief call also ends after this much CPU time."""
+_LONGEST_PAUSE_S: Final = 0.25
+"""A commit in a cluster passes several brief calls. After one that exceeded `_BRIEF_S`, they pause for as long."""
 
 _FEW_RESIDENT: Final = 16 * BRIEF
 """With fewer bytes of tables in memory, one brief call may make a checkpoint valid before the commit returns."""
@@ -98,7 +100,7 @@ class Checkpoints:
         self._failure: Error | None = None
         self._awaited: list[int] = []
         self._cost = ReplayCost(database, saves_disk)
-        self._cost_s = self._paid_s = 0.0
+        self._cost_s = self._paid_s = self._resume_at = 0.0
         self._due_at_s = self._next_due_at_s = SHORT_REPLAY_S
         self._ddl_thread = 0
         self._schedule = DiskSchedule(database.disk, log, lambda: self._cost.load_s())
@@ -269,7 +271,7 @@ class Checkpoints:
         if self._is_beginning:  # the thread may have been quicker than the commit that made the checkpoint due
             with self._writing:
                 return
-        if not self._writing.acquire(blocking=False):
+        if (is_brief and not least_bytes and self._is_pausing()) or not self._writing.acquire(blocking=False):
             return
         try:
             grown, self._written_for = self._log.end - self._written_for, self._log.end
@@ -277,10 +279,12 @@ class Checkpoints:
             size = (grown + self._pay_for_ddl()) * SHARE
             if is_brief:
                 size = QUIET_BYTES if self._quiet_calls >= QUIET_CALLS else min(size, BRIEF)
-            size, began = max(size, least_bytes), thread_time()
+            size, began, began_at = max(size, least_bytes), thread_time(), monotonic()
             self._write(
                 size, is_enough=lambda done: is_brief and 4 * done >= BRIEF and thread_time() > began + _BRIEF_S
             )
+            if thread_time() > began + _BRIEF_S:
+                self._resume_at = monotonic() + min(monotonic() - began_at, _LONGEST_PAUSE_S)
         except Error as error:
             self._give_up(error)
         except BaseException:  # an interrupt: what it hit is not known
@@ -288,6 +292,10 @@ class Checkpoints:
             raise
         finally:
             self._writing.release()
+
+    def _is_pausing(self) -> bool:
+        """A pause ends early if the log grows quickly, so that the checkpoint keeps its `SHARE`."""
+        return monotonic() < self._resume_at and (self._log.end - self._written_for) * SHARE < BRIEF // 4
 
     def _pay_for_ddl(self) -> int:
         """The bytes of log that recent schema changes count as. Only their own thread pays for them."""

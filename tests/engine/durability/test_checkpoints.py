@@ -37,3 +37,19 @@ def test_a_member_leaves_the_records_to_later_steps(tmp_path, monkeypatch, is_me
         storage._checkpoints._database.disk.new_space().write([(b"key", b"value")])
         storage._checkpoints.begin(lambda: (file, b"head", (b"record" for _ in range(3))), if_due=not is_member)
         assert (file.write.call_count, file.finish.call_count) == ((1, 0) if is_member else (4, 1))
+
+
+@pytest.mark.parametrize(("passed_s", "logged", "goes_on"), [(0, 1, False), (1, 1, True), (0, checkpoints.BRIEF, True)])
+def test_a_long_step_is_followed_by_a_pause(tmp_path, monkeypatch, passed_s, logged, goes_on):
+    file, idle = Mock(), []
+    monkeypatch.setattr(checkpoints, "Ticker", Mock(Ticker))
+    monkeypatch.setattr(checkpoints, "thread_time", lambda: file.write.call_count)
+    monkeypatch.setattr(checkpoints, "monotonic", lambda: file.write.call_count + sum(idle))
+    with closing(Storage.open(tmp_path / "db")) as storage:
+        writer = storage._checkpoints
+        writer.begin(lambda: (file, b"head", (bytes(checkpoints.BRIEF) for _ in range(RECORDS))))
+        writer.advance(is_brief=True)
+        idle.append(passed_s)
+        writer._log.append(bytes(logged))
+        writer.advance(is_brief=True)
+        assert file.write.call_count == 2 + goes_on

@@ -2,7 +2,10 @@
 
 from unittest.mock import Mock
 
-from exdbsql.engine.disk.disk import LONGEST_FLUSH_S
+import pytest
+
+from exdbsql.engine.disk.disk import LONGEST_FLUSH_S, Disk
+from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.durability import disk_schedule
 
 
@@ -14,3 +17,12 @@ def test_writers_that_refill_the_buffers_cause_flushes_for_a_limited_time(monkey
         assert [schedule.has_flushed() for _ in range(6)] == [False] * 3 + [True] * 3
         assert disk.flush_ahead.call_count == 3 * checkpoints
         schedule.begin()
+
+
+@pytest.mark.parametrize("buffers", [{"failure": OSError()}, {"waiting.side_effect": DiskError("failed")}])
+def test_nobody_awaits_a_flush_that_fails(buffers):
+    disk = Mock(unflushed_bytes=lambda: 1 << 30)
+    disk.rocks.buffers.failure = None
+    assert Disk.flush_ahead(disk)
+    disk.rocks.buffers.configure_mock(**buffers)
+    assert not Disk.flush_ahead(disk)
