@@ -14,7 +14,10 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.files.disk_sync import sync_file, sync_folder
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.difference import Sides
+from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.sqlstate import INVALID_SCHEMA_DEFINITION
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.types.sql_types import TEXT, array_of
 
 log = logging.getLogger("exdbsql")
 
@@ -30,7 +33,7 @@ def schema_mismatch(original: str, current: Dictionary, given: Dictionary, folde
     with suppress(OSError):
         if digest in path.read_bytes():
             return None
-    lines = current.difference(given, Sides("in the database", "in the schema"))
+    lines = with_startup_types(current, given).difference(given, Sides("in the database", "in the schema"))
     if not lines:
         _append(path, digest)
         return None
@@ -40,6 +43,29 @@ def schema_mismatch(original: str, current: Dictionary, given: Dictionary, folde
         detail="\n".join(lines),
         hint="Open it with its original schema, or with an empty one, and bring it up to date with ALTER TABLE.",
     )
+
+
+def with_startup_types(current: Dictionary, given: Dictionary) -> Dictionary:
+    """`current` for a comparison with a start-up schema, which derives less exact column types from a query."""
+    tables = {
+        name: replace(table, columns=tuple(_startup_column(one, other) for one in table.columns))
+        for name, other in given.tables.items()
+        if (table := current.tables.get(name)) and table.column_names == other.column_names
+    }
+    return replace(current, tables=current.tables.updated(tables))
+
+
+def _startup_column(column: Column, given: Table) -> Column:
+    """A table does not record whether a query created it, so this also applies to declared columns."""
+    kind, wanted = column.type, given.column(column.name).type
+    if (wanted.element or wanted).trimmed:
+        wanted = wanted.unconstrained
+    derived = [kind.unconstrained] if kind.is_array else []
+    if column.keeps_padding:
+        derived.append(array_of(TEXT) if kind.is_array else TEXT)
+    if given.query is not None and not kind.names_objects:
+        derived.append(kind.represented_as)
+    return replace(column, type=wanted, key_rule=given.column(column.name).key_rule) if wanted in derived else column
 
 
 def _append(path: Path, digest: bytes) -> None:

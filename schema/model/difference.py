@@ -97,6 +97,7 @@ def _compare(
 
 def _table_differences(what: str, mine: Table, theirs: Table, sides: Sides) -> list[str]:
     lines = []
+    mine, theirs = _with_declared_key(mine), _with_declared_key(theirs)
     if mine.kind is not theirs.kind:
         lines.append(_both(what, mine.kind.value, theirs.kind.value, sides))
     lines += _compare(_columns(mine), _columns(theirs), f"{what}: column {{}}", sides, _printed(_describe))
@@ -109,6 +110,14 @@ def _table_differences(what: str, mine: Table, theirs: Table, sides: Sides) -> l
     if mine.primary_key != theirs.primary_key:
         lines.append(_both(what, f"primary key {_key(mine.primary_key)}", _key(theirs.primary_key), sides))
     return lines + _compare(_constraints(mine), _constraints(theirs), f"{what}: constraint {{}}", sides, _printed(str))
+
+
+def _with_declared_key(table: Table) -> Table:
+    """The table with its primary key in one form. A key on a padded column is stored among the unique keys."""
+    if (key := table.declared_primary_key) is None:
+        return table
+    uniques = tuple(one for one in table.uniques if one != key)
+    return replace(table, primary_key=replace(key, is_primary=False), uniques=uniques)
 
 
 def _columns(table: Table) -> dict[str, Column]:

@@ -360,6 +360,10 @@ def test_an_accepted_schema_stays_valid_after_further_ddl(folder: Path) -> None:
         "CREATE TABLE t (a int); ALTER TABLE t REPLICA IDENTITY FULL",
         "CREATE TABLE t (a int, b bpchar, c bpchar[]); CREATE INDEX i ON t (b)",
         "CREATE TABLE t (a int, b text); CREATE UNIQUE INDEX i ON t ((b::bpchar))",
+        "CREATE TABLE t (a int, b bpchar); ALTER TABLE t ADD PRIMARY KEY (b)",
+        "CREATE TABLE t (a int, b varchar(3)[], c bpchar, d bpchar[]); CREATE TABLE u AS SELECT b, c, d FROM t",
+        "CREATE TABLE t (a int, b bpchar); CREATE TABLE u AS SELECT b FROM t; ALTER TABLE u ADD PRIMARY KEY (b)",
+        "CREATE TABLE t (a int, b name, c char(2), d bpchar); CREATE MATERIALIZED VIEW m AS SELECT b, ARRAY[c], d FROM t",
     ],
 )
 def test_a_schema_matches_the_database_that_ran_its_statements(folder: Path, ddl: str) -> None:
@@ -370,6 +374,17 @@ def test_a_schema_matches_the_database_that_ran_its_statements(folder: Path, ddl
     with pytest.raises(ProgrammingError) as caught:
         Storage.open(folder, exdbsql.load_dictionary(ddl.replace("a int", "a bigint")))
     assert caught.value.detail.startswith("table t: column a: integer") and "\n" not in caught.value.detail
+
+
+@pytest.mark.parametrize(
+    ("stored", "given"),
+    [("varchar[]", "varchar(3)[]"), ("char(3)[]", "char(4)[]"), ("varchar(3)", "varchar"), ("name", "text")],
+)
+def test_a_schema_with_a_type_that_no_query_derives_is_refused(folder: Path, stored: str, given: str) -> None:
+    with opened(folder) as database, database.connect() as con:
+        con.execute(f"CREATE TABLE t (a {stored})")
+    with pytest.raises(ProgrammingError, match="differ from the given schema"):
+        Storage.open(folder, exdbsql.load_dictionary(f"CREATE TABLE t (a {given})"))
 
 
 def test_a_program_may_say_what_it_believes_that_the_definitions_are(folder: Path) -> None:
