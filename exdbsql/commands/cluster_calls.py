@@ -308,6 +308,11 @@ class NodeCalls:
         finally:
             self._waiting.discard(wait)
 
+    @property
+    def is_waiting(self) -> bool:
+        """Whether a call that `cancel` can end is in progress."""
+        return bool(self._waiting)
+
     def cancel(self) -> None:
         """From another thread, cancel a barrier, an undecided exchange or the wait in `stop` or `attach`."""
         for wait in list(self._waiting):

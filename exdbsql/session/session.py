@@ -265,13 +265,14 @@ class Session:
 
     @property
     def is_running(self) -> bool:
-        """Whether a statement is in progress."""
-        return bool(self.cancellation.thread) or self.streams.is_sending
+        """Whether a statement or a blocking cluster call is in progress."""
+        running = self.cancellation
+        return bool(running.started or running.thread) or self.streams.is_sending or self.cluster.is_waiting
 
     @property
     def state(self) -> str:
         """One of "active", "waiting", "idle" and "idle in transaction"."""
-        if self.coordination.awaited is not None:  # LOCK TABLE waits while `is_running` is false
+        if self.coordination.awaited is not None:
             return "waiting"
         if self.is_running or self.copying is not None:
             return "active"

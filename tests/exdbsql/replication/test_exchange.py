@@ -133,6 +133,8 @@ def test_an_exchange_that_waits_for_a_silent_node_can_be_cancelled(
             eventually(
                 lambda: made.node(0)._listener.runtime.coordinator._own if has_begun else session.cluster._waiting
             )
+            active = "SELECT query, wait_event FROM pg_stat_activity WHERE state = 'active'"
+            assert (statement, None) in rows(made.connect(0), active)
             con.cancel()
             exchanging.join(DEADLINE_S)
         assert [error.sqlstate for error in caught] == ["57014"]

@@ -90,6 +90,8 @@ def test_a_barrier_can_be_cancelled(tmp_path: Path) -> None:
         con = made.connect(0)
         waiting = pool.submit(con.barrier)
         eventually(lambda: not made.node(0)._runtime.proposals.is_idle)
+        active = "SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND pid <> pg_backend_pid()"
+        assert made.connect(0).execute(active).fetchall() == [(1,)]
         con.cancel()
         with pytest.raises(exdb.OperationalError) as caught:
             waiting.result(DEADLINE_S)
