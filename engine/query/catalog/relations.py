@@ -26,6 +26,7 @@ from exdbsql.schema.changes.entries import security_of
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
+from exdbsql.schema.model.oids import NAMESPACES
 from exdbsql.schema.model.partition_tree import default_partition, is_valid_index, key_as_index
 from exdbsql.schema.model.publications import DEFAULT_IDENTITY
 from exdbsql.schema.model.refs import Ref, routine_ref
@@ -278,7 +279,9 @@ def _commented(source: CatalogSource) -> Iterator[tuple[Ref, str | None]]:
 
 def descriptions(source: CatalogSource) -> dict[Address, str]:
     """All comments."""
-    found = {(oids.CATALOGS["pg_namespace"], source.namespace_oid("public"), 0): "standard public schema"}
+    found: dict[Address, str] = {}
+    if "public" in source.names.schemas and (public := source.namespace_oid("public")) == NAMESPACES["public"]:
+        found[oids.CATALOGS["pg_namespace"], public, 0] = "standard public schema"
     found[oids.CATALOGS["pg_extension"], oids.PLPGSQL_EXTENSION, 0] = oids.LANGUAGES["plpgsql"][1]
     found |= {at: text for ref, text in _commented(source) if text is not None and (at := address_of(source, ref))}
     return {at: text for at, text in found.items() if text}
