@@ -40,8 +40,6 @@ FORMAT: Final = 1
 ROWS_PER_CHUNK: Final = 10_000
 """Bound where the caller gives none."""
 _CLAIMS_PER_CHUNK: Final = 50
-_COMMITS_PER_CHUNK: Final = 1000
-"""Commits wait while a checkpoint encodes one chunk of certification's memory."""
 KEYS_PER_ROW: Final = 10
 """So many keys of certification's memory count as one row where a chunk is bounded by its rows."""
 
@@ -184,7 +182,7 @@ def _memory_batches(memory: list[Remembered], live: set[int], max_keys: int) -> 
             continue  # dropped since, or under other keys
         for start in range(0, len(keys), max_keys):
             piece = keys[start : start + max_keys]
-            if len(piece) > room or len(batch) == _COMMITS_PER_CHUNK:
+            if len(piece) > room:
                 yield batch
                 batch, room = [], max_keys
             batch.append([position, origin, table_id, piece])

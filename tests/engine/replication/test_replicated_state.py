@@ -69,14 +69,6 @@ def test_chunks_are_bounded(source: Database) -> None:
     assert len(source.snapshots) == 0
 
 
-def test_many_small_commits_take_several_chunks(source, make_database, monkeypatch):
-    monkeypatch.setattr("exdbsql.engine.replication.replicated_state._COMMITS_PER_CHUNK", 3)
-    chunks, target = list(source.export_replicated()), make_database(DDL)
-    assert [len(chunk[1]) for chunk in map(unpack, chunks) if chunk[0] == "memory"] == [3, 1]
-    target.import_replicated(iter(chunks))
-    assert [entry[0] for entry in target.certification.entries] == [1, 2, 3, 9]
-
-
 def test_later_commits_do_not_disturb_it(source: Database, make_database: Make) -> None:
     before = all_rows(source)
     chunks = source.export_replicated(max_rows=5)
