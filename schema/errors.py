@@ -345,3 +345,38 @@ def raised_error(message: str, sqlstate: str, detail: str | None = None, hint: s
     error.is_raised = True
     error.retryable = sqlstate in (states.SERIALIZATION_FAILURE, states.DEADLOCK_DETECTED)
     return error
+
+
+def invalid_argument(message: str, *, detail: str | None = None, hint: Hint = None) -> DataError:
+    """The error 22023, for an argument that a function does not accept."""
+    return DataError(message, sqlstate=states.INVALID_PARAMETER_VALUE, detail=detail, hint=hint)
+
+
+def subscript_error(message: str, *, detail: str | None = None, hint: Hint = None) -> DataError:
+    """The error 2202E, for wrong subscripts or dimensions of an array."""
+    return DataError(message, sqlstate=states.ARRAY_SUBSCRIPT_ERROR, detail=detail, hint=hint)
+
+
+def beyond_range(message: str, *, detail: str | None = None, hint: Hint = None) -> DataError:
+    """The error 22003, for a number that is out of range."""
+    return DataError(message, sqlstate=states.NUMERIC_VALUE_OUT_OF_RANGE, detail=detail, hint=hint)
+
+
+def value_too_large(message: str, *, detail: str | None = None, hint: Hint = None) -> DataError:
+    """The error 54000, for a value that exceeds a limit of the implementation."""
+    return DataError(message, sqlstate=states.PROGRAM_LIMIT_EXCEEDED, detail=detail, hint=hint)
+
+
+def invalid_option(message: str, *, detail: str | None = None, hint: Hint = None) -> ProgrammingError:
+    """The error 22023, for a wrong option or setting in a statement."""
+    return ProgrammingError(message, sqlstate=states.INVALID_PARAMETER_VALUE, detail=detail, hint=hint)
+
+
+def invalid_table(message: str, *, detail: str | None = None, hint: Hint = None) -> ProgrammingError:
+    """The error 42P16, for a wrong definition of a table."""
+    return ProgrammingError(message, sqlstate=states.INVALID_TABLE_DEFINITION, detail=detail, hint=hint)
+
+
+def invalid_object(message: str, *, detail: str | None = None, hint: Hint = None) -> ProgrammingError:
+    """The error 42P17, for a wrong definition of another object."""
+    return ProgrammingError(message, sqlstate=states.INVALID_OBJECT_DEFINITION, detail=detail, hint=hint)

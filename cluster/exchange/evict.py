@@ -15,17 +15,15 @@ from exdbsql.cluster.exchange import frames
 from exdbsql.cluster.exchange.operations import Operation
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.schema.distribution.shipment import Condition, Inventory, Phase, Progress
-from exdbsql.schema.errors import ClusterError, Error, ProgrammingError, ProtocolError
-from exdbsql.schema.sqlstate import INVALID_PARAMETER_VALUE
+from exdbsql.schema.errors import ClusterError, Error, ProtocolError, invalid_option
 from exdbsql.schema.threads.steps import Steps
 
 
 def check_receivers(node_id: int, nodes: Sequence[int]) -> None:
     """Raise ProgrammingError unless `nodes` are one or more other nodes."""
     if not nodes or node_id in nodes:
-        raise ProgrammingError(
+        raise invalid_option(
             f"node {node_id} cannot confirm its own eviction" if nodes else "an eviction must name at least one node",
-            sqlstate=INVALID_PARAMETER_VALUE,
             hint="Name the other nodes that keep the rows.",
         )
 
@@ -42,7 +40,7 @@ class Evict(Operation):
     def start(self) -> None:
         for node in filter(self._store.is_confined, self.nodes):
             message = f"node {node} is a confined site, so it cannot confirm an eviction"
-            raise ProgrammingError(message, sqlstate=INVALID_PARAMETER_VALUE, hint="Name only trusted nodes.")
+            raise invalid_option(message, hint="Name only trusted nodes.")
         self._evict = self._store.plan_eviction(self._conditions)
         ids = self._store.distributed_tables()
         self._table_ids = {ids.get(table) for table in self._conditions}

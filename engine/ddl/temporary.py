@@ -34,7 +34,7 @@ from exdbsql.schema.changes.temporary_objects import (
     with_defaults_of,
     without_borrowed,
 )
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, invalid_table
 from exdbsql.schema.lexer.stored_names import is_temporary_name, temporary_name
 from exdbsql.schema.model.access import INITIAL_ACCESS
 from exdbsql.schema.model.access_actions import GrantPrivileges, SetOwner
@@ -77,7 +77,6 @@ from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.stored_calls import calls_in
 from exdbsql.schema.model.stored_texts import CODE_PARTS
 from exdbsql.schema.model.table import ForeignKey, OnCommit
-from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
@@ -145,9 +144,7 @@ def split_by_sort(statement: DdlStatement) -> list[DdlStatement]:
 def _check_parents(keys: Iterable[ForeignKey], below: Dictionary, *, is_temporary: bool) -> None:
     if any(key.parent in below.tables if is_temporary else is_temporary_name(key.parent) for key in keys):
         sort = "temporary" if is_temporary else "permanent"
-        raise ProgrammingError(
-            f"constraints on {sort} tables may reference only {sort} tables", sqlstate=INVALID_TABLE_DEFINITION
-        )
+        raise invalid_table(f"constraints on {sort} tables may reference only {sort} tables")
 
 
 def after_permanent_ddl(

@@ -25,14 +25,13 @@ from typing import Final, Protocol
 
 from exdbsql.engine.txn.sequence_ledger import Ledger
 from exdbsql.schema.changes.alter_identity import identity_sequence
-from exdbsql.schema.errors import DataError, OperationalError
+from exdbsql.schema.errors import DataError, OperationalError, beyond_range
 from exdbsql.schema.model.changed_objects import changed_sequences
 from exdbsql.schema.model.ddl_actions import SetIdentity
 from exdbsql.schema.model.ddl_statements import AlterSequence, AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Sequence
 from exdbsql.schema.sqlstate import (
-    NUMERIC_VALUE_OUT_OF_RANGE,
     OBJECT_NOT_IN_PREREQUISITE_STATE,
     SEQUENCE_GENERATOR_LIMIT_EXCEEDED,
 )
@@ -477,9 +476,8 @@ def after_value(sequence: Sequence, value: int, *, is_called: bool) -> int:
         DataError: 22003, the value is outside of its bounds.
     """
     if not sequence.minimum <= value <= sequence.maximum:
-        raise DataError(
-            f'setval: value {value} is out of bounds for sequence "{sequence.name}" ({sequence.minimum}..{sequence.maximum})',
-            sqlstate=NUMERIC_VALUE_OUT_OF_RANGE,
+        raise beyond_range(
+            f'setval: value {value} is out of bounds for sequence "{sequence.name}" ({sequence.minimum}..{sequence.maximum})'
         )
     return value + sequence.increment if is_called else value
 

@@ -7,7 +7,6 @@ from itertools import islice
 from typing import Any, Final
 
 from exdbsql.common.result import ColumnInfo, Row
-from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, InterfaceError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.types.registry import TYPES
@@ -137,9 +136,7 @@ def _elements(array: Array, kind: Any) -> Sequence[Any]:
 
 def _unfit(column: str, reason: str) -> DataError:
     return DataError(
-        f'column "{column}" cannot be converted to Arrow: {reason}',
-        sqlstate=states.DATA_EXCEPTION,
-        hint=f"Select {quote_name(column)}::text instead.",
+        f'column "{column}" cannot be converted to Arrow: {reason}', hint=f"Select {quote_name(column)}::text instead."
     )
 
 

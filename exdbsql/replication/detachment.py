@@ -112,7 +112,6 @@ class Detachment:
             if count and discard_to is None:
                 raise ClusterError(
                     f"attaching would lose {count} local changes to replicated tables",
-                    sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE,
                     detail=list_of(changes, count),
                     hint="Undo the changes, or save them to a file and discard them with ALTER CLUSTER ATTACH "
                     'DISCARD LOCAL CHANGES (in Python, attach(on_local_changes="discard")).',

@@ -74,7 +74,6 @@ class DiscardedRows:
         if self.folder is None:
             raise ClusterError(
                 "attaching would lose changes to replicated tables that this node made before it was restarted",
-                sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE,
                 hint='ALTER CLUSTER ATTACH DISCARD LOCAL CHANGES (in Python, attach(on_local_changes="discard"))'
                 " saves all replicated rows to a file first.",
             )

@@ -26,7 +26,7 @@ from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.model.access import INITIAL_ACCESS
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import TableKind
-from exdbsql.schema.sqlstate import CANNOT_CONNECT, OBJECT_NOT_IN_PREREQUISITE_STATE
+from exdbsql.schema.sqlstate import CANNOT_CONNECT
 from exdbsql.schema.types.codec import pack, unpack
 
 _ANSWER_MS: Final = 10_000
@@ -52,7 +52,6 @@ def join_cluster(replication: Replication, engine: Engine, cluster_id: int, wait
     if not discard and (misfits := offload(lambda: list(_misfits(engine, definitions)))):
         raise ClusterError(
             f"the tables of cluster {cluster_id:016x} cannot take this node's LOCAL and DISTRIBUTED rows",
-            sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE,
             detail="\n".join(misfits),
             hint="Repeat the lost migrations on that cluster in their original order. "
             "Or add DISCARD LOCAL CHANGES, which moves the data that does not fit to a file.",
@@ -64,12 +63,10 @@ def join_cluster(replication: Replication, engine: Engine, cluster_id: int, wait
 def _refuse_member(node: ClusterNode, cluster_id: int) -> None:
     status = node.status()
     if status.cluster == cluster_id:
-        message = f"node {node.node_id} already belongs to cluster {cluster_id:016x}"
-        raise ClusterError(message, sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE)
+        raise ClusterError(f"node {node.node_id} already belongs to cluster {cluster_id:016x}")
     if status.has_quorum:
         raise ClusterError(
             f"node {node.node_id} belongs to cluster {status.cluster:016x}, which has a quorum",
-            sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE,
             hint="To leave a working cluster, run ALTER CLUSTER DETACH first.",
         )
 

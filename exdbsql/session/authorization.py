@@ -10,7 +10,13 @@ from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.rebase import follow
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError, ProgrammingError
+from exdbsql.schema.errors import (
+    ConflictError,
+    Error,
+    IntegrityError,
+    OperationalError,
+    invalid_option,
+)
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, stored_name, temporary_name
 from exdbsql.schema.model.access import INITIAL_ACCESS, SUPERUSER, Access, ObjectKey, denied, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
@@ -106,7 +112,7 @@ class Authorization:
         if (setting, name) == ("role", "none"):
             return
         if name not in access.roles:
-            raise ProgrammingError(f'role "{name}" does not exist', sqlstate=states.INVALID_PARAMETER_VALUE)
+            raise invalid_option(f'role "{name}" does not exist')
         if setting == "role":
             if not access.is_member(self._settings.session_user, name, database=self._block.given_values.path.database):
                 raise denied(f'permission denied to set role "{name}"')

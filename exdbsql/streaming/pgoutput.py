@@ -14,7 +14,7 @@ from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.query.catalog.oids import type_modifier
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.catalog.types import type_row
-from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.errors import NotSupportedError, invalid_argument
 from exdbsql.schema.lexer.identifiers import split_identifiers
 from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.partition_tree import subtree_of
@@ -25,7 +25,7 @@ from exdbsql.schema.types.codec import is_identical
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.session.session import Session
 from exdbsql.streaming.changes import Change, Constraints
-from exdbsql.streaming.plugin import Header, Options, Plugin, invalid, text_of
+from exdbsql.streaming.plugin import Header, Options, Plugin, text_of
 
 EPOCH_US: Final = 946_684_800_000_000
 """The protocol's times count from the year 2000."""
@@ -118,7 +118,7 @@ class Pgoutput(Plugin[Relation]):
         super().__init__(session, options, encoding)
         options.choice("proto_version", ("1", "2", "3", "4"))
         if not (names := options.pop("publication_names", None)):
-            raise invalid("publication_names parameter missing")
+            raise invalid_argument("publication_names parameter missing")
         self._names, self._has_binary_values = split_identifiers(names, ","), options.flag("binary")
         options.flag("messages")  # There are no logical messages, and no change has an origin.
         options.choice("origin", ("any", "none"), "any")

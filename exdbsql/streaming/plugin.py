@@ -7,7 +7,7 @@ from typing import Any, Generic, NamedTuple
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.functions.output_forms import with_names_of_oids
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, invalid_argument
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.sql_types import BOOLEAN, SqlType
 from exdbsql.session.session import Session
@@ -22,11 +22,6 @@ class Header(NamedTuple):
     commit: int
     end: int
     time_us: int
-
-
-def invalid(message: str) -> DataError:
-    """The error for a bad option or argument."""
-    return DataError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
 
 
 def text_of(kind: SqlType) -> Callable[[Any], str]:
@@ -51,19 +46,19 @@ class Options(dict[str, str | None]):
         try:
             return value is None or bool(BOOLEAN.coerce(value))
         except DataError:
-            raise invalid(f'could not parse value "{value}" for parameter "{name}"') from None
+            raise invalid_argument(f'could not parse value "{value}" for parameter "{name}"') from None
 
     def choice(self, name: str, choices: Collection[str], default: str | None = None) -> str:
         """Take an option with one of a few values."""
         value = (self.pop(name, default) or "").lower()
         if value not in choices:
-            raise invalid(f'parameter "{name}" must be one of: {", ".join(choices)}')
+            raise invalid_argument(f'parameter "{name}" must be one of: {", ".join(choices)}')
         return value
 
     def refuse_rest(self) -> None:
         """Raise an error if an option has not been taken."""
         for name in self:
-            raise invalid(f'option "{name}" is unknown or not supported')
+            raise invalid_argument(f'option "{name}" is unknown or not supported')
 
 
 class Plugin(ABC, Generic[T]):

@@ -11,11 +11,11 @@ from typing import Final
 from exdbsql.engine.history.records import LSN_SHIFT
 from exdbsql.engine.txn.system.slots import find_slot
 from exdbsql.extensions.pg_lsn.types import Lsn
-from exdbsql.schema.errors import Error, ProtocolError
+from exdbsql.schema.errors import Error, ProtocolError, invalid_argument
 from exdbsql.schema.threads.preemption import give_way
 from exdbsql.streaming.decoding import Decoder, Message
 from exdbsql.streaming.pgoutput import EPOCH_US
-from exdbsql.streaming.plugin import Options, invalid
+from exdbsql.streaming.plugin import Options
 from exdbsql.streaming.slots import SessionSlots, lsn_of
 
 SAVE_S: Final = 1.0
@@ -39,7 +39,9 @@ class Sender:
             slots.check_readable(slot)
             after, newest = start.position >> LSN_SHIFT, slots.newest(of_node=bool(slot.run))
             if after > newest:
-                raise invalid(f"requested starting point {start} is ahead of the current position {lsn_of(newest)}")
+                raise invalid_argument(
+                    f"requested starting point {start} is ahead of the current position {lsn_of(newest)}"
+                )
             self._decoder = Decoder(slots.session, slot, max(after, slot.confirmed), options, encoding)
             self._stack = stack.pop_all()
         self._slots, self.has_more = slots, True

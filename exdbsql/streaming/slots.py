@@ -16,12 +16,19 @@ from exdbsql.engine.history.records import LSN_SHIFT
 from exdbsql.engine.txn.system.slots import Slot, all_slots, find_slot
 from exdbsql.extensions.pg_lsn.types import Lsn
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import ClusterError, DataError, NotSupportedError, OperationalError, ProgrammingError
+from exdbsql.schema.errors import (
+    ClusterError,
+    DataError,
+    NotSupportedError,
+    OperationalError,
+    ProgrammingError,
+    invalid_argument,
+)
 from exdbsql.schema.model.access import denied
 from exdbsql.schema.threads.preemption import give_way
 from exdbsql.session.session import Session
 from exdbsql.streaming.decoding import CHECKED_BYTES, PLUGINS, Decoder, unreadable
-from exdbsql.streaming.plugin import Options, invalid
+from exdbsql.streaming.plugin import Options
 
 MAX_SLOTS: Final = 100
 BUSY_S = 1.0
@@ -217,7 +224,7 @@ class SessionSlots:
         if name is None or None in options:
             raise DataError("slot name and options must not be null", sqlstate="22004")
         if len(options) % 2:
-            raise invalid("array must have even number of elements")
+            raise invalid_argument("array must have even number of elements")
         rows: list[tuple[Lsn, int, bytes | str]] = []
         size = checked = 0
         with self.using(name) as slot:

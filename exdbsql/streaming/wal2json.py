@@ -11,6 +11,7 @@ from exdbsql.engine.query.catalog.oids import type_modifier
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.catalog.types import format_type, type_row
 from exdbsql.extensions.pg_lsn.types import Lsn
+from exdbsql.schema.errors import invalid_argument
 from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.published import is_publishable, replica_identity
 from exdbsql.schema.model.table import Column, Table
@@ -18,7 +19,7 @@ from exdbsql.schema.types.column_decoding import EPOCH_UTC
 from exdbsql.schema.types.sql_types import TIMESTAMPTZ
 from exdbsql.session.session import Session
 from exdbsql.streaming.changes import Change, Constraints
-from exdbsql.streaming.plugin import Header, Options, Plugin, invalid, text_of
+from exdbsql.streaming.plugin import Header, Options, Plugin, text_of
 
 _INCLUDED: Final = ("schemas", "types", "typmod", "transaction")
 _OMITTED: Final = ("xids", "timestamp", "lsn", "pk", "type-oids", "not-null", "column-positions", "domain-data-type")
@@ -62,7 +63,7 @@ def _tables(options: Options, name: str, default: str) -> set[tuple[str | None, 
     text, at, tables = options.pop(name, default) or "", 0, set()
     while at < len(text):
         if (found := _TABLE.match(text, at)) is None:
-            raise invalid(f'could not parse value "{text}" for parameter "{name}"')
+            raise invalid_argument(f'could not parse value "{text}" for parameter "{name}"')
         tables.add(tuple(None if one == "*" else re.sub(r"(?s)\\(.)", r"\1", one) for one in found.groups()))
         at = found.end()
     return tables
@@ -78,7 +79,7 @@ class Wal2json(Plugin[Relation]):
         self._added, self._filtered = _tables(options, "add-tables", "*.*"), _tables(options, "filter-tables", "")
         self._actions = {one.strip() for one in (options.pop("actions", ",".join(_ACTIONS)) or "").split(",")}
         for action in self._actions.difference(_ACTIONS):
-            raise invalid(f'could not parse value "{action}" for parameter "actions"')
+            raise invalid_argument(f'could not parse value "{action}" for parameter "actions"')
         self._quotes_numbers = options.flag("numeric-data-types-as-string")
         self.joins_messages = not options.flag("write-in-chunks") and self._is_first_format
         is_pretty = options.flag("pretty-print") and self._is_first_format

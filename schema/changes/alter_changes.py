@@ -22,7 +22,7 @@ from exdbsql.schema.changes.replica_identity import before_dropping_not_null, se
 from exdbsql.schema.changes.table_changes import added_sequence, with_own_sequence
 from exdbsql.schema.changes.trigger_changes import require_no_constraint_trigger, set_firing
 from exdbsql.schema.changes.type_rules import require_types
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_option, invalid_table
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model import ddl_actions as actions
@@ -212,8 +212,7 @@ def _check_retyping(table: Table, action: actions.SetType) -> None:
                 hint="Drop the generated column first.",
             )
     if column.identity is not None and not action.type.is_integer:
-        message = "identity column type must be smallint, integer, or bigint"
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_option("identity column type must be smallint, integer, or bigint")
     if action.name in table.counters:
         check_new_type(column, action)
     if action.using is not None:
@@ -267,8 +266,7 @@ def _set_not_null(dictionary: Dictionary, table: Table, action: actions.SetNotNu
     column = column_of(table, action.name)
     primary = table.declared_primary_key
     if not action.not_null and primary is not None and action.name in primary.columns:
-        message = f'column "{action.name}" is in a primary key'
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION)
+        raise invalid_table(f'column "{action.name}" is in a primary key')
     if not action.not_null and column.identity is not None:
         raise column_error(table, action.name, "is an identity column", sqlstate.SYNTAX_ERROR)
     if not action.not_null:

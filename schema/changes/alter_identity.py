@@ -1,9 +1,8 @@
 """Applies ADD, SET and DROP IDENTITY to a dictionary."""
 
-from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.alter_rules import column_error, column_of, with_column
 from exdbsql.schema.changes.table_changes import added_sequence, with_own_sequence
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import invalid_option
 from exdbsql.schema.model.ddl_actions import AddIdentity, DropIdentity, SetIdentity
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.sequences import SequenceOptions, altered_sequence
@@ -16,8 +15,7 @@ def add_identity(dictionary: Dictionary, table: Table, action: AddIdentity) -> D
     """Make the column an identity column with a new sequence. Existing rows keep their values."""
     column = column_of(table, action.name)
     if not column.type.is_integer:
-        message = "identity column type must be smallint, integer, or bigint"
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_option("identity column type must be smallint, integer, or bigint")
     if not column.not_null:
         raise column_error(table, column.name, "must be declared NOT NULL before identity can be added")
     if column.identity is not None:

@@ -4,7 +4,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.composite_changes import refreshed
 from exdbsql.schema.changes.dependents import with_changes_followed
 from exdbsql.schema.changes.uses import entries_with
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_object
 from exdbsql.schema.model.collate_clauses import collate_clauses, declared_collations, with_declared
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_columns
@@ -30,7 +30,7 @@ def copied(dictionary: Dictionary, source: str, name: str) -> Collation:
     if is_icu(source):
         return Collation(name, "icu", source.removesuffix(ICU_SUFFIX))
     if source == "default":
-        raise ProgrammingError('collation "default" cannot be copied', sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
+        raise invalid_object('collation "default" cannot be copied')
     if not is_libc_locale(locale := "C" if source == "ucs_basic" else source):
         raise missing_collation(source)
     return Collation(name, "libc", locale, locale)

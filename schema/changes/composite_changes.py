@@ -15,7 +15,7 @@ from exdbsql.schema.bound.refs import holder_of
 from exdbsql.schema.changes.moves import moved_comments
 from exdbsql.schema.changes.type_rules import check_composite
 from exdbsql.schema.changes.uses import described, entries_with
-from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import Error, NotSupportedError, invalid_table
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_actions import DropColumn
@@ -193,8 +193,7 @@ def refreshed(before: Dictionary, made: Dictionary, names: list[str], drops: boo
             known[name] = None
             known[name] = with_parts(find_type(made, row_type_name(name)) or t, current)
         if (found := known[name]) is None:
-            message = f"composite type {bare_name(name)} cannot be made a member of itself"
-            raise ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION)
+            raise invalid_table(f"composite type {bare_name(name)} cannot be made a member of itself")
         return found
 
     def followed(table: str, one: Column) -> Column:

@@ -5,7 +5,7 @@ from exdbsql.schema.changes.composite_changes import change_attributes, require_
 from exdbsql.schema.changes.entries import with_entry
 from exdbsql.schema.changes.moves import with_new_names
 from exdbsql.schema.changes.type_rules import require_domain, require_new_type, type_names
-from exdbsql.schema.errors import ConflictError, ProgrammingError
+from exdbsql.schema.errors import ConflictError, ProgrammingError, invalid_option
 from exdbsql.schema.lexer.identifiers import did_you_mean, quote_text
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.dictionary import Dictionary
@@ -85,8 +85,7 @@ def _require_new_label(labels: list[str], label: str) -> None:
 
 def _place(labels: list[str], label: str) -> int:
     if label not in labels:
-        message = f'"{label}" is not an existing enum label'
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE, hint=did_you_mean(label, labels))
+        raise invalid_option(f'"{label}" is not an existing enum label', hint=did_you_mean(label, labels))
     return labels.index(label)
 
 

@@ -6,7 +6,7 @@ from exdbsql.schema.changes.entries import with_entry
 from exdbsql.schema.changes.extension_uses import duplicate_function
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.changes.type_rules import require_no_such_type
-from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.errors import ProgrammingError, invalid_argument
 from exdbsql.schema.extensions.manifests import Manifest, extensions
 from exdbsql.schema.lexer.stored_names import bare_name, split_name, stored_name
 from exdbsql.schema.model import ddl_statements as ddl
@@ -41,7 +41,7 @@ def _version(manifest: Manifest, wanted: str | None) -> str:
     if wanted not in (None, manifest.version):
         message = f'extension "{manifest.name}" has no installation script nor update path for version "{wanted}"'
         hint = f"The only version is {manifest.version}."
-        raise DataError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE, hint=hint)
+        raise invalid_argument(message, hint=hint)
     return manifest.version
 
 

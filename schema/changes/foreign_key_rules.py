@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError, invalid_table
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.object_errors import undefined_relation
@@ -41,7 +41,7 @@ def _complete(key: ForeignKey, table: Table, dictionary: Dictionary) -> ForeignK
     if parent.kind is not table.kind:
         message = f"{table.kind.value} table {table.name} cannot reference {parent.kind.value} table {parent.name}"
         hint = "A foreign key connects tables of the same kind."
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION, hint=hint)
+        raise invalid_table(message, hint=hint)
     columns = _parent_columns(key, parent, dictionary.indexes_of(parent.name))
     for name, parent_name in zip(key.columns, columns, strict=True):
         _require_same_family(key, table.column(name).type, name, parent.column(parent_name).type, parent_name)

@@ -7,7 +7,7 @@ from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.changes.alter_rules import column_of
 from exdbsql.schema.changes.entries import with_member
 from exdbsql.schema.changes.ownership import require_schema
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import ProgrammingError, invalid_option
 from exdbsql.schema.lexer.stored_names import SYSTEM_SCHEMAS, bare_name, is_temporary_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import ObjectKey, denied, schema_key
@@ -38,7 +38,7 @@ def alter(dictionary: Dictionary, statement: ddl.AlterPublication) -> Dictionary
         raise ProgrammingError(message, sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE)
     for one in statement.schemas:
         if bare_name(one.name) in SYSTEM_SCHEMAS:
-            raise _invalid(f'cannot add schema "{one.name}" to publication', "It is a system schema.")
+            raise invalid_option(f'cannot add schema "{one.name}" to publication', detail="It is a system schema.")
         require_schema(dictionary, one.name)
     tables = [_checked(dictionary, statement, one) for one in _distinct(statement.tables)]
     schemas, old = _distinct(statement.schemas), [members_of(dictionary, part, name) for part in MEMBER_PARTS]
@@ -93,7 +93,9 @@ def _checked(dictionary: Dictionary, statement: ddl.AlterPublication, member: Pu
             raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR)
         return member
     if table is None or not is_publishable(table):
-        raise _invalid(f'cannot add relation "{name}" to publication', "Only permanent user tables can be published.")
+        raise invalid_option(
+            f'cannot add relation "{name}" to publication', detail="Only permanent user tables can be published."
+        )
     dictionary.access.require_owner(statement.role, ObjectKey("table", name))
     if member.where:
         dictionary.binder.check_row_filter(dictionary, table, member.where)
@@ -118,10 +120,8 @@ def _check_clauses(
         clause = "column list" if one.columns else "WHERE clause"
         message = f'cannot use {clause} for relation "{one.name}" in publication "{one.publication}"'
         if one.columns and schemas:
-            raise _invalid(message, "A publication with TABLES IN SCHEMA cannot have column lists.")
+            raise invalid_option(message, detail="A publication with TABLES IN SCHEMA cannot have column lists.")
         if dictionary.tables[one.name].partition_key and not publication.via_root:
-            raise _invalid(message, f"The {clause} of a partitioned table needs publish_via_partition_root.")
-
-
-def _invalid(message: str, detail: str) -> ProgrammingError:
-    return ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE, detail=detail)
+            raise invalid_option(
+                message, detail=f"The {clause} of a partitioned table needs publish_via_partition_root."
+            )

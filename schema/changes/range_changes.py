@@ -11,7 +11,7 @@ from exdbsql.schema.changes.extension_uses import duplicate_function
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.changes.routine_rules import support_result
 from exdbsql.schema.changes.type_rules import require_new_type, type_names
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import ProgrammingError, invalid_object
 from exdbsql.schema.lexer.stored_names import bare_name, schema_of, sibling_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routine_lookup import difference_function
@@ -62,6 +62,6 @@ def _check_difference(dictionary: Dictionary, made: RangeType, role: str) -> Non
     is_immutable = function is None or (function.volatility == "immutable" and not function.is_temporary)
     if support_result(dictionary, function, name, (bound, bound)) != "double precision" or not is_immutable:
         message = f"range subtype diff function {bare_name(name)} must be immutable and return type double precision"
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
+        raise invalid_object(message)
     if function is not None:
         dictionary.access.require(role, function.key, "EXECUTE")

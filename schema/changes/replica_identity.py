@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.entries import with_entry
-from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError, invalid_table
 from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.ddl_actions import SetReplicaIdentity
 from exdbsql.schema.model.dictionary import Dictionary
@@ -32,7 +32,7 @@ def before_dropping_not_null(dictionary: Dictionary, table: Table, column: str) 
     if kind != "i" or column not in identifying:
         return dictionary
     message = f'column "{column}" is in index used as replica identity'
-    return _without_index(dictionary, table, ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION))
+    return _without_index(dictionary, table, invalid_table(message))
 
 
 def _without_index(dictionary: Dictionary, table: Table, flaw: Error) -> Dictionary:

@@ -5,7 +5,7 @@ from itertools import product
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.entries import policies_naming, with_policy_roles
-from exdbsql.schema.errors import OperationalError, ProgrammingError
+from exdbsql.schema.errors import OperationalError, ProgrammingError, invalid_object
 from exdbsql.schema.model.access import (
     ATTRIBUTES,
     DATABASE_OWNER,
@@ -266,4 +266,4 @@ def _reserved(name: str) -> ProgrammingError:
 
 
 def _not_admitted(node_id: int, why: str) -> ProgrammingError:
-    return ProgrammingError(f"cannot admit site {node_id}: {why}", sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
+    return invalid_object(f"cannot admit site {node_id}: {why}")

@@ -10,7 +10,7 @@ from exdbsql.schema.changes.entries import current, with_routines
 from exdbsql.schema.changes.extension_uses import duplicate_function, replaces_member
 from exdbsql.schema.changes.ownership import new_acl, require_schema
 from exdbsql.schema.changes.routine_rules import check_replacement, completed
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_option
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, in_schema, schema_of, split_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import INITIAL_ACCESS, denied, schema_key
@@ -48,8 +48,7 @@ def _check_options(dictionary: Dictionary, routine: Routine, role: str, *, sets_
     if sets_leakproof and not dictionary.access.is_superuser(role):
         raise denied("only superuser can define a leakproof function")
     if routine.rows and not routine.returns_set:
-        message = "ROWS is not applicable when function does not return a set"
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_option("ROWS is not applicable when function does not return a set")
 
 
 def create_routine(dictionary: Dictionary, statement: ddl.CreateRoutine) -> Dictionary:

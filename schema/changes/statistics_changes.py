@@ -4,7 +4,7 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.binder import checked_definition
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_object
 from exdbsql.schema.lexer.stored_names import is_temporary_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.collate_clauses import collate_clauses
@@ -45,8 +45,7 @@ def check_statistics(dictionary: Dictionary, made: ExtendedStatistics, role: str
         if (name := key_column(key)) and not table.column(name).type.has_order:
             raise NotSupportedError(f'column "{name}" cannot be used in statistics because its type has no order')
     if len(made.keys) == 1 and key_column(made.keys[0]):
-        message = "extended statistics require at least 2 columns"
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
+        raise invalid_object("extended statistics require at least 2 columns")
     if len(made.keys) == 1 and made.kinds:
         raise NotSupportedError(
             "when building statistics on a single expression, statistics kinds may not be specified"

@@ -2,7 +2,7 @@
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.entries import with_entry, with_triggers
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_object
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import SYSTEM_COLUMNS, ObjectKey, schema_key
@@ -72,7 +72,7 @@ def _check_function(dictionary: Dictionary, name: str, role: str) -> None:
     function = find_routine(dictionary, RoutineName("routine", name, ()))
     dictionary.access.require_use(role, function.key, "EXECUTE")
     if function.result != "trigger":
-        raise _invalid(f"function {written_name(name)} must return type trigger")
+        raise invalid_object(f"function {written_name(name)} must return type trigger")
 
 
 def _check_kind(trigger: Trigger, *, is_view: bool) -> None:
@@ -101,28 +101,24 @@ def _check_clauses(trigger: Trigger) -> None:
             raise NotSupportedError(f"INSTEAD OF triggers cannot have {what}")
 
 
-def _invalid(message: str, detail: str | None = None) -> ProgrammingError:
-    return ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION, detail=detail)
-
-
 def _check_transition_tables(trigger: Trigger, *, is_view: bool) -> None:
     if trigger.old_table is None and trigger.new_table is None:
         return
     if is_view:
         raise _wrong_kind(trigger, "view", "Triggers on views cannot have transition tables.")
     if trigger.timing != "AFTER":
-        raise _invalid("transition table name can only be specified for an AFTER trigger")
+        raise invalid_object("transition table name can only be specified for an AFTER trigger")
     if "TRUNCATE" in trigger.events:
         raise NotSupportedError("TRUNCATE triggers with transition tables are not supported")
     if len(trigger.events) > 1 or trigger.columns:
         what = "more than one event" if len(trigger.events) > 1 else "column lists"
         raise NotSupportedError(f"transition tables cannot be specified for triggers with {what}")
     if trigger.new_table is not None and trigger.events == ("DELETE",):
-        raise _invalid("NEW TABLE can only be specified for an INSERT or UPDATE trigger")
+        raise invalid_object("NEW TABLE can only be specified for an INSERT or UPDATE trigger")
     if trigger.old_table is not None and trigger.events == ("INSERT",):
-        raise _invalid("OLD TABLE can only be specified for a DELETE or UPDATE trigger")
+        raise invalid_object("OLD TABLE can only be specified for a DELETE or UPDATE trigger")
     if trigger.old_table == trigger.new_table:
-        raise _invalid("OLD TABLE name and NEW TABLE name cannot be the same")
+        raise invalid_object("OLD TABLE name and NEW TABLE name cannot be the same")
 
 
 def _check_condition(trigger: Trigger, table: Table | None) -> None:
@@ -131,15 +127,17 @@ def _check_condition(trigger: Trigger, table: Table | None) -> None:
         if side not in ("old", "new"):
             continue
         if not trigger.for_each_row:
-            raise _invalid("statement trigger's WHEN condition cannot reference column values")
+            raise invalid_object("statement trigger's WHEN condition cannot reference column values")
         if (event := "INSERT" if side == "old" else "DELETE") in trigger.events:
-            raise _invalid(f"{event} trigger's WHEN condition cannot reference {side.upper()} values")
+            raise invalid_object(f"{event} trigger's WHEN condition cannot reference {side.upper()} values")
         if side == "new" and trigger.timing == "BEFORE" and column in SYSTEM_COLUMNS:
             raise NotSupportedError("BEFORE trigger's WHEN condition cannot reference NEW system columns")
         if side == "new" and trigger.timing == "BEFORE" and generated and column in (None, *generated):
             detail = "A whole-row reference is used and the table contains generated columns."
             detail = detail if column is None else f'Column "{column}" is a generated column.'
-            raise _invalid("BEFORE trigger's WHEN condition cannot reference NEW generated columns", detail)
+            raise invalid_object(
+                "BEFORE trigger's WHEN condition cannot reference NEW generated columns", detail=detail
+            )
 
 
 def _check_columns(trigger: Trigger, table: Table | None) -> None:

@@ -3,7 +3,7 @@
 from collections.abc import Container, Mapping
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import ConflictError, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import ConflictError, NotSupportedError, ProgrammingError, invalid_table
 from exdbsql.schema.lexer.identifiers import check_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.object_errors import undefined_type, wrong_kind
@@ -77,8 +77,7 @@ def _require_storable(declared: SqlType, owner: str, dictionary: Dictionary) -> 
         name = relation_of(one.name)
         if isinstance(one, Composite):
             if name == owner:
-                message = f"composite type {owner} cannot be made a member of itself"
-                raise ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION)
+                raise invalid_table(f"composite type {owner} cannot be made a member of itself")
             if any(member.collation not in (None, *CODE_POINT_COLLATIONS) for member in one.members):
                 raise NotSupportedError(f'a column of type "{name}" is not supported, because a field has a collation')
             table = dictionary.tables.get(name)

@@ -9,8 +9,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
 
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import invalid_argument
 
 SITE_URI: Final = "urn:exdbsql:site:"
 """With a node ID after it, the alternative name that marks the certificate of a confined site."""
@@ -29,9 +28,8 @@ def load_key(text: str) -> ec.EllipticCurvePublicKey:
     except (ValueError, UnsupportedAlgorithm):
         key = None
     if not (isinstance(key, ec.EllipticCurvePublicKey) and isinstance(key.curve, ec.SECP256R1)):
-        raise DataError(
+        raise invalid_argument(
             "the key of a site must be a P-256 public key in base64",
-            sqlstate=sqlstate.INVALID_PARAMETER_VALUE,
             hint='Use the lines between BEGIN and END that "openssl x509 -noout -pubkey" prints for its certificate.',
         )
     return key

@@ -9,7 +9,7 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.parser import located_ddl, parse_ddl
-from exdbsql.schema.errors import Error, NotSupportedError, OperationalError, ProgrammingError
+from exdbsql.schema.errors import Error, NotSupportedError, OperationalError, ProgrammingError, invalid_table
 from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, decode_file, python_encoding
 from exdbsql.schema.model.ddl_statements import CreateRoutine, CreateSequence, CreateTable, CreateView, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -98,9 +98,8 @@ def _load_text(text: str, dictionary: Dictionary) -> Dictionary:
     for stmt, offset in located_ddl(text):
         try:
             if _is_temporary(stmt):
-                raise ProgrammingError(
-                    "a schema cannot contain temporary tables, views or sequences, or routines in pg_temp",
-                    sqlstate=sqlstate.INVALID_TABLE_DEFINITION,
+                raise invalid_table(
+                    "a schema cannot contain temporary tables, views or sequences, or routines in pg_temp"
                 )
             dictionary = dictionary.with_ddl(stmt)
         except Error as problem:

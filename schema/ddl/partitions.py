@@ -7,7 +7,7 @@ from exdbsql.schema.ddl.constraints import skip_collated_expression
 from exdbsql.schema.ddl.indexes import read_key_expression
 from exdbsql.schema.ddl.names import read_relation_name
 from exdbsql.schema.ddl.storage import read_collation, read_qualified_name
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import ProgrammingError, invalid_object, invalid_option
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name
 from exdbsql.schema.model.ddl_actions import AttachPartition, DetachPartition
 from exdbsql.schema.model.expressions import check_expression, referenced_columns
@@ -28,15 +28,13 @@ def read_partition_key(reader: UtilityReader, table: str) -> PartitionKey | None
         return None
     word = reader.name("RANGE, LIST or HASH").lower()
     if word not in _STRATEGIES:
-        message = f'unrecognized partitioning strategy "{word}"'
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_option(f'unrecognized partitioning strategy "{word}"')
     parts = reader.in_parentheses(lambda _: _read_key_part(reader, table))
     if len(parts) > MAX_KEY_COLUMNS:
         message = f"cannot partition using more than {MAX_KEY_COLUMNS} columns"
         raise ProgrammingError(message, sqlstate=sqlstate.TOO_MANY_COLUMNS)
     if word == "list" and len(parts) > 1:
-        message = 'cannot use "list" partition strategy with more than one column'
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
+        raise invalid_object('cannot use "list" partition strategy with more than one column')
     return PartitionKey(_STRATEGIES[word], tuple(parts))
 
 

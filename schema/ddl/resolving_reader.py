@@ -5,7 +5,7 @@ from typing import Final
 
 from exdbsql.schema.bound.binder import call_name
 from exdbsql.schema.catalogs.declarations import stored_system_relation
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import ProgrammingError, invalid_table
 from exdbsql.schema.extensions.manifests import Manifest, install_hint, listing
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import (
@@ -27,7 +27,6 @@ from exdbsql.schema.model.stored_calls import Call
 from exdbsql.schema.sqlstate import (
     DEPENDENT_OBJECTS_STILL_EXIST,
     DUPLICATE_DATABASE,
-    INVALID_TABLE_DEFINITION,
     UNDEFINED_FUNCTION,
     UNDEFINED_OBJECT,
     UNDEFINED_TABLE,
@@ -211,8 +210,7 @@ class ResolvingReader(UtilityReader):
         if not self._is_temporary:
             return self._names.new(parts)
         if parts[:-1] not in ((), (TEMPORARY_SCHEMA,), ("public",)) or bare_name(parts[-1]) != parts[-1]:
-            message = "cannot create temporary relation in non-temporary schema"
-            raise ProgrammingError(message, sqlstate=INVALID_TABLE_DEFINITION)
+            raise invalid_table("cannot create temporary relation in non-temporary schema")
         return temporary_name(parts[-1])
 
     def current_schema(self) -> str:

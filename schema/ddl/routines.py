@@ -20,7 +20,7 @@ from exdbsql.schema.ddl.routine_names import (
     read_type_text,
     stored_routine,
 )
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_option
 from exdbsql.schema.lexer.stored_names import sibling_name
 from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model.canonical import canonical_text
@@ -141,7 +141,7 @@ def _read_option(reader: UtilityReader) -> tuple[str, Any] | None:
         if (number := reader.token()) is None or number.kind is not TokenKind.NUMBER or not _is_float(number.value):
             raise reader.error(expected="a number")
         if (value := float(reader.take().value)) == 0 or is_negative:
-            raise ProgrammingError(f"{word.value.upper()} must be positive", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+            raise invalid_option(f"{word.value.upper()} must be positive")
         return word.value, value
     if word := reader.accept_token("support", "transform", "window"):
         raise reader.unsupported(f"{word.value.upper()} for a function", at=word)

@@ -8,7 +8,7 @@ from exdbsql.schema.ddl.comments import read_comment_text
 from exdbsql.schema.ddl.indexes import read_key_expression
 from exdbsql.schema.ddl.names import read_dropped, read_if_exists, read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.storage import read_collation_name
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import ProgrammingError, invalid_object, invalid_option
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import in_schema, sibling_name
 from exdbsql.schema.lexer.tokens import TokenKind
@@ -52,12 +52,8 @@ def _read_change(reader: UtilityReader, kind: str, name: str) -> dict[str, objec
         return {}
     reader.expect("set", "statistics")
     if (target := reader.integer("a statistics target")) < -1:
-        raise ProgrammingError(f"statistics target {target} is too low", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_option(f"statistics target {target} is too low")
     return {"target": min(target, _MAX_TARGET)}
-
-
-def _invalid(message: str) -> ProgrammingError:
-    return ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
 
 
 def _read_collation(reader: UtilityReader, name: str) -> Collation:
@@ -71,15 +67,15 @@ def _read_collation(reader: UtilityReader, name: str) -> Collation:
     if "rules" in options or provider == "builtin":
         raise reader.unsupported("a collation with RULES" if "rules" in options else "the provider builtin")
     if provider not in ("icu", "libc"):
-        raise _invalid(f"unrecognized collation provider: {provider}")
+        raise invalid_object(f"unrecognized collation provider: {provider}")
     if "locale" in options and options.keys() & {"lc_collate", "lc_ctype"}:
         raise ProgrammingError(REPEATED_OPTION, sqlstate=sqlstate.SYNTAX_ERROR)
     locales = []
     for option in ("locale",) if provider == "icu" else ("lc_collate", "lc_ctype"):
         if (locale := options.get(option, options.get("locale"))) is None:
-            raise _invalid(f'parameter "{option}" must be specified')
+            raise invalid_object(f'parameter "{option}" must be specified')
         if not (locale.isascii() and len(locale) < 150) or (provider == "libc" and not is_libc_locale(locale)):
-            raise ProgrammingError(f'could not create locale "{locale}"', sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+            raise invalid_option(f'could not create locale "{locale}"')
         locales.append(locale)
     if provider == "libc" and not is_deterministic:
         raise reader.unsupported("a nondeterministic collation with the provider libc")

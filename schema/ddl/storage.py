@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any, Final, get_args
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import invalid_option
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.model.conflict_policy import NO_POLICY, not_distributed, parse_policy
 from exdbsql.schema.model.counters import parse_counters
@@ -78,15 +78,13 @@ def _read_table_parameters(reader: UtilityReader) -> TableParameters:
 
 def _choice(name: str, choices: object, listed: str, value: str) -> str:
     if value not in get_args(choices):
-        message = f'invalid value for enum option "{name}": {value}'
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE, detail=f"Valid values are {listed}.")
+        raise invalid_option(f'invalid value for enum option "{name}": {value}', detail=f"Valid values are {listed}.")
     return value
 
 
 def _boolean(name: str, value: str) -> bool:
     if value not in ("true", "on", "yes", "1", "false", "off", "no", "0"):
-        message = f'invalid value for boolean option "{name}": {value}'
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_option(f'invalid value for boolean option "{name}": {value}')
     return value in ("true", "on", "yes", "1")
 
 

@@ -7,7 +7,6 @@ from dataclasses import replace
 from itertools import chain
 from typing import Final
 
-from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.constraints import (
     TableDraft,
     read_column_constraint,
@@ -18,7 +17,7 @@ from exdbsql.schema.ddl.exclusions import next_is_exclusion, read_exclusion
 from exdbsql.schema.ddl.names import read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.partitions import read_bound, read_partition_key, require_same_persistence
 from exdbsql.schema.ddl.storage import TableParameters, accept_table_parameters, accept_tablespace
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import invalid_table
 from exdbsql.schema.lexer.stored_names import is_temporary_name, temporary_name
 from exdbsql.schema.lexer.tokens import Token
 from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, SetDefault, SetNotNull, StorageSetting
@@ -83,8 +82,7 @@ def read_create_table(reader: UtilityReader, create: Token) -> CreateTable | Non
     tail_start = reader.end
     key = read_partition_key(reader, draft.name)
     if key is not None and draft.no_inherit:
-        message = f'cannot add NO INHERIT constraint to partitioned table "{draft.name}"'
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION)
+        raise invalid_table(f'cannot add NO INHERIT constraint to partitioned table "{draft.name}"')
     parameters = accept_storage(reader)
     on_commit = None
     if is_temporary:

@@ -2,11 +2,10 @@
 
 from typing import cast
 
-from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.foreign_keys import read_timing
 from exdbsql.schema.ddl.names import read_constant, read_if_exists, read_relation_name
 from exdbsql.schema.ddl.routine_names import read_function_parts, stored_routine
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, invalid_object
 from exdbsql.schema.model.ddl_actions import SetFiring
 from exdbsql.schema.model.ddl_statements import AlterTrigger, CreateTrigger, DdlStatement, DropTrigger
 from exdbsql.schema.model.expressions import trigger_condition
@@ -110,8 +109,7 @@ def _read_transition_tables(reader: UtilityReader) -> dict[str, str]:
         reader.expect("table")
         reader.accept("as")
         if side in tables:
-            message = f"{side.upper()} TABLE cannot be specified multiple times"
-            raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
+            raise invalid_object(f"{side.upper()} TABLE cannot be specified multiple times")
         tables[side] = reader.name("a table name")
     if not tables:
         raise reader.error(expected="OLD or NEW")

@@ -6,7 +6,6 @@ relations under it change.
 
 from typing import Final
 
-from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.alter import skip_to_next_action
 from exdbsql.schema.ddl.names import (
     read_dropped,
@@ -17,7 +16,7 @@ from exdbsql.schema.ddl.names import (
 )
 from exdbsql.schema.ddl.storage import read_parameters
 from exdbsql.schema.ddl.unsupported import unsupported_action
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import invalid_option
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model import ddl_statements as ddl
@@ -73,7 +72,7 @@ def _read_create(reader: UtilityReader, *, or_replace: bool, is_temporary: bool,
     query = reader.parsed((start, reader.end), canonical_query)
     if clause := next((option for words, option in _CHECK_OPTIONS.items() if reader.accept(*words)), None):
         if check_option:
-            raise _invalid('parameter "check_option" specified more than once')
+            raise invalid_option('parameter "check_option" specified more than once')
         check_option = clause
     if is_recursive:
         reader.recursive_name = bare_name(name)
@@ -120,9 +119,5 @@ def _read_options(reader: UtilityReader, *, resets: bool = False) -> tuple[dict[
     if (check_option := given.get("check_option")) is not None and resets:
         return options, ""
     if check_option not in (None, "local", "cascaded"):
-        raise _invalid(f'invalid value for enum option "check_option": {check_option}')
+        raise invalid_option(f'invalid value for enum option "check_option": {check_option}')
     return options, check_option
-
-
-def _invalid(message: str) -> ProgrammingError:
-    return ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)

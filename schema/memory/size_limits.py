@@ -8,8 +8,7 @@ memory limit belongs to the running statement.
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import value_too_large
 from exdbsql.schema.threads.preemption import give_way, preempted
 
 MAX_VALUE_BYTES: Final = 2**30 - 1
@@ -36,10 +35,8 @@ def check_memory(size: int) -> None:
 def check_size(size: int, limit: int = MAX_VALUE_BYTES) -> None:
     """Check that a value of `size` bytes may be built. Raises DataError 54000 above `limit`."""
     if size > limit:
-        raise DataError(
-            "requested length too large",
-            sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED,
-            detail=f"The value needs at least {size} bytes. The limit is {limit} bytes.",
+        raise value_too_large(
+            "requested length too large", detail=f"The value needs at least {size} bytes. The limit is {limit} bytes."
         )
     check_memory(size)
 
@@ -47,8 +44,7 @@ def check_size(size: int, limit: int = MAX_VALUE_BYTES) -> None:
 def check_elements(count: int, element_bytes: int = 0) -> None:
     """Check that an array of `count` elements may be built, where each allocates `element_bytes`."""
     if not 0 <= count <= MAX_ELEMENTS:
-        message = f"array size exceeds the maximum allowed ({MAX_ELEMENTS})"
-        raise DataError(message, sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED)
+        raise value_too_large(f"array size exceeds the maximum allowed ({MAX_ELEMENTS})")
     check_memory(count * (POINTER_BYTES + element_bytes))
 
 

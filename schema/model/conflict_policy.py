@@ -3,7 +3,7 @@
 from typing import Final, Literal
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import ProgrammingError, invalid_option
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.tokens import TokenKind, scan
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -38,9 +38,8 @@ def parse_policy(text: str) -> ConflictPolicy:
             (TokenKind.SYMBOL, ")"),
         ]:
             return ConflictPolicy("greatest", column)
-    raise ProgrammingError(
+    raise invalid_option(
         f'invalid value for option "on_conflict": {text}',
-        sqlstate=sqlstate.INVALID_PARAMETER_VALUE,
         detail="Valid values are 'error', 'newest', and 'greatest(column)'.",
     )
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_option, invalid_table
 from exdbsql.schema.lexer.identifiers import did_you_mean, quote_name
 from exdbsql.schema.lexer.tokens import TokenKind, scan
 from exdbsql.schema.model.conflict_policy import not_distributed
@@ -21,9 +21,8 @@ def parse_counters(text: str) -> tuple[str, ...]:
     tokens = list(scan(text))
     names = tuple(one.value for one in tokens[::2] if one.kind in (TokenKind.WORD, TokenKind.QUOTED_NAME))
     if len(tokens) != 2 * len(set(names)) - 1 or not all(one.is_symbol(",") for one in tokens[1::2]):
-        raise ProgrammingError(
+        raise invalid_option(
             f'invalid value for option "counters": {text}',
-            sqlstate=sqlstate.INVALID_PARAMETER_VALUE,
             detail="The value is a list of distinct column names, separated by commas.",
         )
     return names
@@ -41,9 +40,9 @@ def check_counters(table: Table) -> None:
             raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN, hint=hint)
         column = table.column(name)
         if column.domain or column.type.name not in ("smallint", "integer", "bigint", "numeric"):
-            raise _invalid(f'counter column "{name}" must be of type smallint, integer, bigint or numeric')
+            raise invalid_table(f'counter column "{name}" must be of type smallint, integer, bigint or numeric')
         if column.generated or column.identity:
-            raise _invalid(f'counter column "{name}" cannot be generated')
+            raise invalid_table(f'counter column "{name}" cannot be generated')
     for columns in (*(key.columns for key in table.unique_keys), *(key.columns for key in table.foreign_keys)):
         refuse_counters(table, columns, "a key")
     for check in table.checks:
@@ -51,7 +50,7 @@ def check_counters(table: Table) -> None:
     for column in table.columns:
         refuse_counters(table, referenced_columns(column.generated) if column.generated else (), "a generated column")
         if column.name in table.counters and not column.not_null:
-            raise _invalid(f'counter column "{column.name}" must be NOT NULL')
+            raise invalid_table(f'counter column "{column.name}" must be NOT NULL')
     refuse_counters(table, filter(None, [table.on_conflict.column]), "on_conflict")
 
 
@@ -69,13 +68,9 @@ def refuse_counters(table: Table, columns: Iterable[str], place: str) -> None:
     """Raise ProgrammingError 42P16 if one of these columns is a counter."""
     for name in columns:
         if name in table.counters:
-            raise _invalid(f'counter column "{name}" cannot be used in {place}')
+            raise invalid_table(f'counter column "{name}" cannot be used in {place}')
 
 
 def fixed_counters(action: str) -> NotSupportedError:
     """The error for DDL after which the totals of the nodes would not explain their values."""
     return NotSupportedError(f"cannot {action}", hint="Create a new table, and copy the rows on one node.")
-
-
-def _invalid(message: str) -> ProgrammingError:
-    return ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION)

@@ -5,8 +5,7 @@ The rules are those of PostgreSQL's CREATE SEQUENCE. The next value is not part 
 
 from dataclasses import replace
 
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import invalid_option
 from exdbsql.schema.model.table import Sequence
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import BIGINT, SqlType
@@ -53,10 +52,7 @@ def altered_sequence(sequence: Sequence, options: SequenceOptions) -> Sequence:
     if type(restart) is int and not altered.minimum <= restart <= altered.maximum:
         side, bound = ("less", "MINVALUE") if restart < altered.minimum else ("greater", "MAXVALUE")
         limit = altered.minimum if side == "less" else altered.maximum
-        raise ProgrammingError(
-            f"RESTART value ({restart}) cannot be {side} than {bound} ({limit})",
-            sqlstate=sqlstate.INVALID_PARAMETER_VALUE,
-        )
+        raise invalid_option(f"RESTART value ({restart}) cannot be {side} than {bound} ({limit})")
     return altered
 
 
@@ -113,5 +109,5 @@ def _checked(sequence: Sequence) -> Sequence:
         (s.cache < 1, f"CACHE ({s.cache}) must be greater than zero"),
     ):
         if wrong:
-            raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+            raise invalid_option(message)
     return sequence

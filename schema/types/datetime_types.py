@@ -11,7 +11,7 @@ from functools import lru_cache
 from typing import Any
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, invalid_argument
 from exdbsql.schema.types.number_types import has_invalid_padding
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.conversion import Conversions, mismatch, shortened
@@ -139,8 +139,7 @@ def _to_utc(moment: datetime) -> datetime:
     except OverflowError:
         raise _field_overflow(moment) from None
     except Exception as error:  # tzinfo is the program's own class
-        message = f"the time zone of a value cannot be used: {type(error).__name__}: {error}"
-        raise DataError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE) from error
+        raise invalid_argument(f"the time zone of a value cannot be used: {type(error).__name__}: {error}") from error
 
 
 def _to_naive(moment: datetime) -> datetime:

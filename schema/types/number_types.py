@@ -18,7 +18,7 @@ from string import whitespace
 from typing import Any, TypeVar
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, beyond_range
 from exdbsql.schema.threads.decimal_context import new_context
 from exdbsql.schema.values.conversion import Conversions, mismatch, out_of_range, unreadable
 from exdbsql.schema.values.float_digits import double_for_real
@@ -137,8 +137,7 @@ def numeric_conversions(precision: int | None, scale: int | None) -> Conversions
                 f"less than 10^{digits}."
             )
             shown = Decimal(format(value, "f")) if 0 < value.adjusted() < 40 else value
-            message = f"numeric field overflow: {shown:.40g} does not fit {name}"
-            raise DataError(message, sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE, detail=detail) from None
+            raise beyond_range(f"numeric field overflow: {shown:.40g} does not fit {name}", detail=detail) from None
         if not rounded:
             rounded = rounded.copy_abs()
         return rounded if places >= 0 else Decimal(int(rounded))  # 12300, not 1.23E+4, which counts digits otherwise

@@ -15,7 +15,7 @@ from typing import Any
 from uuid import UUID
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, Error
+from exdbsql.schema.errors import DataError, Error, invalid_argument
 from exdbsql.schema.types.datetime_types import format_date, format_time, format_timestamp, format_timestamptz
 from exdbsql.schema.types.number_types import has_invalid_padding
 from exdbsql.schema.types.registry import TYPES
@@ -166,7 +166,7 @@ def bytea_conversions() -> Conversions:
         except ValueError:
             message = f'invalid hexadecimal data for type bytea: "{shortened(text)}"'
             hint = "Write pairs of hexadecimal digits after \\x."
-            raise DataError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE, hint=hint) from None
+            raise invalid_argument(message, hint=hint) from None
 
     return Conversions(bytes, "type({v}) is bytes", coerce, parse, format_bytes)
 

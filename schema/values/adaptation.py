@@ -14,7 +14,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.errors import DataError, ProgrammingError, invalid_argument
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.array import MAX_DIMENSIONS
 from exdbsql.schema.values.interval import MONTHS_PER_YEAR, Interval, interval_out_of_range
@@ -126,7 +126,7 @@ def _timedelta64(value: Any) -> Any:
     if unit in _MONTHS_BY_UNIT:
         return Interval(months=span * step * _MONTHS_BY_UNIT[unit])
     if unit == "generic":
-        raise DataError("a timedelta64 parameter needs a unit", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument("a timedelta64 parameter needs a unit")
     raise interval_out_of_range()
 
 

@@ -13,8 +13,7 @@ from functools import total_ordering
 from itertools import chain
 from typing import Any, Final, overload
 
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, subscript_error, value_too_large
 from exdbsql.schema.threads.preemption import yielding
 
 MAX_DIMENSIONS: Final = 6
@@ -122,8 +121,7 @@ def _checked(elements: tuple[Any, ...]) -> tuple[Any, ...]:
         return elements
     shapes = {element.dimensions if isinstance(element, Array) else None for element in elements}
     if len(shapes) > 1 or None in shapes:
-        message = "multidimensional arrays must have sub-arrays with matching dimensions"
-        raise DataError(message, sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
+        raise subscript_error("multidimensional arrays must have sub-arrays with matching dimensions")
     (shape,) = shapes
     if not shape:
         return ()
@@ -134,5 +132,4 @@ def _checked(elements: tuple[Any, ...]) -> tuple[Any, ...]:
 
 def too_many_dimensions(count: int) -> DataError:
     """The error for an array of more dimensions than PostgreSQL has."""
-    message = f"number of array dimensions ({count}) exceeds the maximum allowed ({MAX_DIMENSIONS})"
-    return DataError(message, sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED)
+    return value_too_large(f"number of array dimensions ({count}) exceeds the maximum allowed ({MAX_DIMENSIONS})")

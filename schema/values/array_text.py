@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Any, Final, NoReturn
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.errors import DataError, NotSupportedError, subscript_error
 from exdbsql.schema.memory.size_limits import checked_join
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.array import MAX_DIMENSIONS, Array, too_many_dimensions
@@ -74,7 +74,7 @@ def _without_bounds(text: str) -> tuple[str, tuple[int, ...] | None]:
     for low, high in _BOUND.findall(found[1]):
         first, last = int(low or 1), int(high)
         if last < first:
-            raise DataError("upper bound cannot be less than lower bound", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
+            raise subscript_error("upper bound cannot be less than lower bound")
         if first != 1:
             raise NotSupportedError("an array with a lower bound other than 1 is not supported")
         dimensions.append(last)

@@ -9,8 +9,7 @@ from contextvars import Context, ContextVar, copy_context
 from datetime import tzinfo
 from typing import Any, Final, TypeVar
 
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import invalid_option
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 T = TypeVar("T")
@@ -83,9 +82,8 @@ def parse_date_style(value: str, before: DateStyle = DEFAULT) -> DateStyle:
     outputs = {_OUTPUTS[word] for word in words if word in _OUTPUTS}
     orders = {_ORDERS[word] for word in words if word in _ORDERS}
     if len(outputs) > 1 or len(orders) > 1 or words - {*_OUTPUTS, *_ORDERS, "default"}:
-        raise ProgrammingError(
+        raise invalid_option(
             f'invalid value for parameter "DateStyle": "{value}"',
-            sqlstate=sqlstate.INVALID_PARAMETER_VALUE,
             hint="Give one of ISO, SQL, Postgres and German, one of MDY, DMY and YMD, or both: 'ISO, DMY'.",
         )
     if "default" in words:

@@ -3,8 +3,7 @@
 import math
 from decimal import ROUND_HALF_EVEN, Decimal, InvalidOperation
 
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, beyond_range
 from exdbsql.schema.threads.decimal_context import EXACT, new_context
 from exdbsql.schema.values.float_digits import double_digits, real_digits
 from exdbsql.schema.values.special_numbers import special
@@ -42,7 +41,7 @@ def without_exponent(value: Decimal) -> Decimal:
 
 def numeric_overflow() -> DataError:
     """The error for a number with more digits than numeric holds."""
-    return DataError("value overflows numeric format", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE)
+    return beyond_range("value overflows numeric format")
 
 
 def integer_to_numeric(value: int) -> Decimal:

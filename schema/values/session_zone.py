@@ -8,7 +8,7 @@ from typing import Any, Final, TypeVar
 from zoneinfo import ZoneInfo
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.errors import DataError, invalid_option
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.date_style import current
@@ -41,9 +41,8 @@ def parse_zone(value: str) -> tuple[str, tzinfo | None]:
         name = f"<{east}>{'-' if east[0] == '+' else '+'}{east[1:]}"
     zone = find_zone(name) if name[-1:].isdigit() and name.isprintable() else None
     if zone is None:
-        raise ProgrammingError(
+        raise invalid_option(
             f'invalid value for parameter "TimeZone": "{shortened(value)}"',
-            sqlstate=sqlstate.INVALID_PARAMETER_VALUE,
             hint="Give a name such as Europe/Berlin, or a number of hours east of UTC.",
         )
     offset = zone.utcoffset(None)

@@ -6,8 +6,7 @@ from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, invalid_argument
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.versioning import outside_data
@@ -161,11 +160,7 @@ def named_zone(name: str) -> tzinfo:
     """As `find_zone`; an unknown name is a DataError (22023)."""
     zone = find_zone(name)
     if zone is None:
-        raise DataError(
-            f'time zone "{shortened(name)}" not recognized',
-            sqlstate=sqlstate.INVALID_PARAMETER_VALUE,
-            hint="e.g. Europe/Berlin, UTC",
-        )
+        raise invalid_argument(f'time zone "{shortened(name)}" not recognized', hint="e.g. Europe/Berlin, UTC")
     return zone
 
 

@@ -20,7 +20,7 @@ from exdbsql.engine.query.semantics.collation_keys import collate_definition
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.padding_keys import padded_definition
 from exdbsql.engine.query.semantics.scope import table_source
-from exdbsql.schema.errors import Error, ProgrammingError
+from exdbsql.schema.errors import Error, ProgrammingError, invalid_table
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded_column
@@ -160,9 +160,7 @@ def check_view(view: View, dictionary: Dictionary) -> list[str]:
     """Bind the query of one view and return its column names; raises what `check_views` raises."""
     names = [column.name for column in output_columns(checked_plan(dictionary, view))]
     if len(view.columns) > len(names):
-        raise ProgrammingError(
-            "CREATE VIEW specifies more column names than columns", sqlstate=INVALID_TABLE_DEFINITION
-        )
+        raise invalid_table("CREATE VIEW specifies more column names than columns")
     names[: len(view.columns)] = view.columns
     for name in names:
         if names.count(name) > 1:

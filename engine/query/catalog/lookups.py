@@ -24,13 +24,12 @@ from exdbsql.engine.query.catalog.row_functions import named_rows
 from exdbsql.engine.query.catalog.schema_objects import ObjectFunctions
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.txn.system.large_objects import LargeObjects
-from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.declarations import (
     relations_in,
     stored_system_relation,
     system_row_types,
 )
-from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.errors import ProgrammingError, invalid_argument
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.oids import FIRST_USER_OID, RESERVED_DATABASES
@@ -292,7 +291,7 @@ class Lookups(PartitionLookups, ObjectFunctions):
     def pg_relation_size(self, transaction: Any, relation: int | str, fork: str = "main") -> int | None:
         """Like `pg_table_size`. A relation has only its main fork."""
         if fork not in ("main", "fsm", "vm", "init"):
-            raise DataError(f'invalid fork name "{fork}"', sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+            raise invalid_argument(f'invalid fork name "{fork}"')
         size = self.pg_table_size(transaction, relation)
         return size if size is None or fork == "main" else 0
 

@@ -7,11 +7,10 @@ from typing import Any, Final
 
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array
-from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.sealing import sealed_elsewhere
 from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.credentials.passwords import parse_verifier
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import invalid_argument
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.access import ATTRIBUTES, PUBLIC, Access, Grant, ObjectKey, Role, initial_acl
 from exdbsql.schema.model.oids import derived_oid
@@ -71,7 +70,7 @@ def default_acl(access: Access, letter: str, owner: int) -> Array:
         pairs = zip(("", quoted_role(name)), _WITHOUT_GRANTS[letter], strict=True)
         return array(f"{grantee}={letters}/{quoted_role(name)}" for grantee, letters in pairs if letters)
     if letter not in _KINDS:
-        raise DataError(f"unrecognized object type abbreviation: {letter}", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument(f"unrecognized object type abbreviation: {letter}")
     return _items(_built_in_grants(_KINDS[letter], name))
 
 

@@ -34,7 +34,7 @@ from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.volatility import called_routines, may_move
 from exdbsql.engine.query.semantics.operators import assigned, boolean
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError, invalid_object
 from exdbsql.schema.model.collate_clauses import collate_clauses
 from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.dictionary import Dictionary
@@ -44,7 +44,6 @@ from exdbsql.schema.model.references import referenced_types
 from exdbsql.schema.model.routine_types import shown_type
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.table import Check, IndexDef, Table
-from exdbsql.schema.sqlstate import INVALID_OBJECT_DEFINITION
 from exdbsql.schema.types.domain_types import Domain, base_and_domain
 from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.pseudo_types import POLYMORPHIC
@@ -189,7 +188,7 @@ def _is_volatile_call(part: object) -> bool:
 def _require_immutable(value: Expr, text: str, place: str) -> None:
     if is_volatile(value):
         message = IMMUTABLE_PLACES[place]
-        raise ProgrammingError(message, sqlstate=INVALID_OBJECT_DEFINITION, detail=f"The expression is {text}.")
+        raise invalid_object(message, detail=f"The expression is {text}.")
 
 
 def check_row_filter(dictionary: Dictionary, table: Table, text: str) -> None:

@@ -5,7 +5,7 @@ from exdbsql.engine.query.definitions.expression_checks import is_volatile
 from exdbsql.engine.query.definitions.index_functions import part_types
 from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_object
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.partition_tree import key_as_index
@@ -48,13 +48,11 @@ def check_partition_key(dictionary: Dictionary, table: Table) -> None:
 def _check_expression(dictionary: Dictionary, table: Table, text: str) -> None:
     _, _, value = new_expression(text, dictionary, table, ROW_REL, "an index expression")
     if is_volatile(value) or evaluated_in_utc(value) != value:
-        message = "functions in partition key expression must be marked IMMUTABLE"
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
+        raise invalid_object("functions in partition key expression must be marked IMMUTABLE")
     if any(find_all(parse_expression(text), Collate)):
         raise NotSupportedError("COLLATE inside a partition key expression is not supported")
     if not referenced_columns(text):
-        message = "cannot use constant expression as partition key"
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
+        raise invalid_object("cannot use constant expression as partition key")
 
 
 def _check_collation(table: Table, part: KeyPart, strategy: str) -> None:

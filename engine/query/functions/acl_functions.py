@@ -5,8 +5,7 @@ from typing import Any, Final
 from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
 from exdbsql.engine.query.functions.signatures import Function, calling
 from exdbsql.engine.query.ir.expressions import slots
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.errors import DataError, NotSupportedError, invalid_argument
 from exdbsql.schema.model.access import Access
 from exdbsql.schema.types.acl_items import LETTERS, AclItem
 from exdbsql.schema.types.sql_types import BOOLEAN, OID, TEXT, VARCHAR, SqlType, array_of
@@ -24,7 +23,7 @@ def _access(transaction: Any) -> Access:
 
 def _items(acl: Array) -> list[AclItem]:
     if any(isinstance(one, Array) for one in acl):
-        raise DataError("ACL arrays must be one-dimensional", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument("ACL arrays must be one-dimensional")
     if None in acl:
         raise DataError("ACL arrays must not contain null values", sqlstate="22004")
     return list(map(AclItem.parse, acl))
@@ -49,7 +48,7 @@ def makeaclitem(transaction: Any, grantee: int, grantor: int, privilege: str, is
     names = {role.id: name for name, role in _access(transaction).roles.items()}
     word = "TEMPORARY" if privilege.upper() == "TEMP" else privilege.upper()
     if word not in LETTERS:
-        raise DataError(f'unrecognized privilege type: "{privilege}"', sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument(f'unrecognized privilege type: "{privilege}"')
     return str(AclItem(names.get(grantee, str(grantee or "")), names.get(grantor, str(grantor)), {word: is_grantable}))
 
 

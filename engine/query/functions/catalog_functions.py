@@ -13,7 +13,7 @@ from exdbsql.engine.query.functions.signatures import Function, calling
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.txn.session_sequences import SessionSettings
-from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError, invalid_argument
 from exdbsql.schema.extensions.manifests import extensions
 from exdbsql.schema.lexer.identifiers import COLUMN_NAME_WORDS, FUNCTION_NAME_WORDS, RESERVED_WORDS
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA
@@ -120,7 +120,7 @@ def size_bytes(text: str) -> int:
     )
     if found is None:
         hint = 'Valid units are "bytes", "kB", "MB", "GB", "TB", and "PB".'
-        raise DataError(f'invalid size: "{text}"', sqlstate="22023", hint=hint)
+        raise invalid_argument(f'invalid size: "{text}"', hint=hint)
     size: int = BIGINT.coerce(NUMERIC.parse(found[1]) * 1024 ** "bkmgtp".index((found[2] or "b")[0]))
     return size
 

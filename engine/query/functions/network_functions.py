@@ -6,8 +6,7 @@ from typing import Any, Final
 from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.functions.standard_casts import STRINGS
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.errors import NotSupportedError, invalid_argument
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, CIDR, INET, INTEGER, TEXT
 from exdbsql.schema.values.conversion import out_of_range
 from exdbsql.schema.values.inet import Inet
@@ -20,7 +19,7 @@ def _contains(outer: Inet, inner: Inet) -> bool:
 
 def _with_prefix(value: Inet, prefix: int) -> Inet:
     if not -1 <= prefix <= value.width:
-        raise DataError(f"invalid mask length: {prefix}", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument(f"invalid mask length: {prefix}")
     return replace(value, prefix=value.width if prefix == -1 else prefix)
 
 
@@ -32,7 +31,7 @@ def _plus(value: Inet, offset: int) -> Inet:
 
 def _require_same_family(left: Inet, right: Inet) -> None:
     if left.width != right.width:
-        raise DataError("cannot combine addresses of different families", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument("cannot combine addresses of different families")
 
 
 def _difference(left: Inet, right: Inet) -> Any:

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.runtime.relations import quantified
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.errors import DataError, NotSupportedError, subscript_error
 from exdbsql.schema.memory.size_limits import (
     MAX_ELEMENTS,
     OBJECT_BYTES,
@@ -39,7 +39,7 @@ def elements_of(array: Array | None) -> Sequence[Any]:
 def array_of(*elements: Any) -> Array:
     """``ARRAY[...]``; arrays among the elements make one of more dimensions."""
     if any(e is None for e in yielding(elements)) and any(isinstance(e, Array) for e in elements):
-        raise _subscript_error("multidimensional arrays must have array expressions with matching dimensions")
+        raise subscript_error("multidimensional arrays must have array expressions with matching dimensions")
     return checked_array(elements)
 
 
@@ -92,10 +92,10 @@ def assigned_element(array: Array | None, index: int | None, value: Any) -> Arra
     if index is None:
         raise DataError("array subscript in assignment must not be null", sqlstate="22004")
     if array is not None and len(array.dimensions) > 1:
-        raise _subscript_error("wrong number of array subscripts")
+        raise subscript_error("wrong number of array subscripts")
     elements = list(array.elements) if array is not None else []
     if index < 1 or index > MAX_ELEMENTS:
-        raise _subscript_error("array subscript out of range", hint="array subscripts start at 1")
+        raise subscript_error("array subscript out of range", hint="array subscripts start at 1")
     check_elements(index)
     elements += [None] * (index - len(elements))
     elements[index - 1] = value
@@ -113,11 +113,11 @@ def assigned_slice(array: Array | None, low: int | None, high: int | None, value
     elements = list(array.elements) if array is not None else []
     start, stop = 1 if low == _OMITTED else low, len(elements) if high == _OMITTED else high
     if start < 1 or stop > MAX_ELEMENTS or start > stop:
-        raise _subscript_error(
+        raise subscript_error(
             "upper bound cannot be less than lower bound" if start > stop else "array subscript out of range"
         )
     if stop - start + 1 > len(values):
-        raise _subscript_error("source array too small")
+        raise subscript_error("source array too small")
     check_elements(stop)
     elements += [None] * (stop - len(elements))
     elements[start - 1 : stop] = values.elements[: stop - start + 1]
@@ -147,7 +147,7 @@ def array_cat(left: Array | None, right: Array | None) -> Array | None:
     if len(b) == len(a) + 1:
         return checked_array((left, *right.elements))
     if len(a) != len(b):
-        raise _subscript_error("cannot concatenate incompatible arrays")
+        raise subscript_error("cannot concatenate incompatible arrays")
     return checked_array((*left.elements, *right.elements))
 
 
@@ -163,7 +163,7 @@ def array_prepend(element: Any, array: Array | None) -> Array:
 
 def _one_dimension(array: Array) -> tuple[Any, ...]:
     if len(array.dimensions) > 1:
-        raise DataError("argument must be empty or one-dimensional array", sqlstate="22000")
+        raise DataError("argument must be empty or one-dimensional array")
     return array.elements
 
 
@@ -243,12 +243,12 @@ def array_fill(value: Any, lengths: Array | None, bounds: Array | None = _DEFAUL
         raise DataError("dimension array or low bound array cannot be null", sqlstate="22004")
     if len(lengths.dimensions) > 1 or len(bounds.dimensions) > 1:
         detail = "Dimension array must be one dimensional."
-        raise _subscript_error("wrong number of array subscripts", detail=detail)
+        raise subscript_error("wrong number of array subscripts", detail=detail)
     if bounds is not _DEFAULT_BOUNDS:
         if len(bounds) != len(lengths):
             message = "wrong number of array subscripts"
             detail = "Low bound array has different size than dimensions array."
-            raise _subscript_error(message, detail=detail)
+            raise subscript_error(message, detail=detail)
         if any(n is None for n in bounds):
             raise DataError("dimension values cannot be null", sqlstate="22004")
         if any(n != 1 for n in bounds):
@@ -269,7 +269,7 @@ def array_fill(value: Any, lengths: Array | None, bounds: Array | None = _DEFAUL
 def trim_array(array: Array, count: int) -> Array:
     """``trim_array``: without the last elements."""
     if not 0 <= count <= len(array):
-        raise _subscript_error(f"number of elements to trim must be between 0 and {len(array)}")
+        raise subscript_error(f"number of elements to trim must be between 0 and {len(array)}")
     return Array.of_elements(array.elements[: len(array) - count])
 
 
@@ -358,7 +358,7 @@ def quantified_array(value: Any, array: Array | None, compare: Any, every: bool)
 def assigned_cell(array: Array | None, value: Any, *indexes: int | None) -> Array | None:
     """The result of ``SET a[i][j] = value``."""
     if array and len(indexes) != len(array.dimensions):
-        raise _subscript_error("wrong number of array subscripts")
+        raise subscript_error("wrong number of array subscripts")
     bounds = (index and max(index, 0) for index in indexes for _ in range(2))
     return assigned_block(array, Array.of_scalars((value,)), *bounds)
 
@@ -374,21 +374,21 @@ def assigned_block(array: Array | None, values: Array | None, *bounds: Any) -> A
         return array
     if not array:
         if set(bounds[::2]) != {1} or min(bounds) < 1:
-            raise _subscript_error("the subscripts of an empty array must be given, and must start at 1")
+            raise subscript_error("the subscripts of an empty array must be given, and must start at 1")
         array = array_fill(None, Array(bounds[1::2]))
     if len(bounds) > 2 * len(array.dimensions):
-        raise _subscript_error("wrong number of array subscripts")
+        raise subscript_error("wrong number of array subscripts")
     given = iter(bounds)
     spans = [_span(next(given, _OMITTED), next(given, _OMITTED), length) for length in array.dimensions]
     if prod(map(len, spans)) > cardinality(values):
-        raise _subscript_error("source array too small")
+        raise subscript_error("source array too small")
     return checked_array(_replaced(array, spans, values.flat()).elements)
 
 
 def _span(low: int, high: int, length: int) -> range:
     low, high = 1 if low == _OMITTED else low, length if high == _OMITTED else high
     if not 1 <= low <= high <= length:
-        raise _subscript_error("array subscript out of range")
+        raise subscript_error("array subscript out of range")
     return range(low - 1, high)
 
 
@@ -397,7 +397,3 @@ def _replaced(array: Array, spans: Sequence[range], values: Iterator[Any]) -> Ar
     for at in yielding(spans[0]):
         elements[at] = _replaced(elements[at], spans[1:], values) if spans[1:] else next(values)
     return Array.of_elements(tuple(elements))
-
-
-def _subscript_error(message: str, **more: Any) -> DataError:
-    return DataError(message, sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR, **more)

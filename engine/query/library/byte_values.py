@@ -11,12 +11,10 @@ import string
 from typing import Final
 
 from exdbsql.engine.query.runtime.text import concatenated
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, invalid_argument, subscript_error
 from exdbsql.schema.memory.size_limits import check_size
 from exdbsql.schema.threads.preemption import yielding
 
-_INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 _CODECS: Final = {"unicode": "utf-8", "sqlascii": "utf-8", "koi8": "koi8-r", "koi8r": "koi8-r", "koi8u": "koi8-u"}
 
 
@@ -33,7 +31,7 @@ def encode(data: bytes, form: str) -> str:
             return "\n".join(whole[i : i + 76] for i in yielding(range(0, len(whole) + ends_line, 76)))
         case "escape":
             return "".join("\\\\" if b == 92 else f"\\{b:03o}" if b == 0 or b > 127 else chr(b) for b in yielding(data))
-    raise DataError(f'unrecognized encoding: "{form}"', sqlstate=_INVALID, hint="one of base64, escape, hex")
+    raise invalid_argument(f'unrecognized encoding: "{form}"', hint="one of base64, escape, hex")
 
 
 def decode(text: str, form: str) -> bytes:
@@ -51,8 +49,8 @@ def decode(text: str, form: str) -> bytes:
                     text.encode(),
                 )
     except (ValueError, binascii.Error):
-        raise DataError(f"invalid {form.lower()} data", sqlstate=_INVALID) from None
-    raise DataError(f'unrecognized encoding: "{form}"', sqlstate=_INVALID, hint="one of base64, escape, hex")
+        raise invalid_argument(f"invalid {form.lower()} data") from None
+    raise invalid_argument(f'unrecognized encoding: "{form}"', hint="one of base64, escape, hex")
 
 
 def digest(name: str, data: bytes) -> bytes:
@@ -97,13 +95,13 @@ def _codec(name: str) -> str:
             _CODECS.get(plain) or (f"cp{plain[3:]}" if plain[:3] == "win" and plain[3:].isdigit() else name)
         ).name
     except (LookupError, ValueError):
-        raise DataError(f'invalid encoding name "{name}"', sqlstate=_INVALID) from None
+        raise invalid_argument(f'invalid encoding name "{name}"') from None
 
 
 def get_byte(data: bytes, n: int) -> int:
     """``get_byte``."""
     if not 0 <= n < len(data):
-        raise DataError(f"index {n} out of valid range, 0..{len(data) - 1}", sqlstate="2202E")
+        raise subscript_error(f"index {n} out of valid range, 0..{len(data) - 1}")
     return data[n]
 
 
@@ -116,14 +114,14 @@ def set_byte(data: bytes, n: int, value: int) -> bytes:
 def get_bit(data: bytes, n: int) -> int:
     """``get_bit``: bits are counted from the right of each byte."""
     if not 0 <= n < 8 * len(data):
-        raise DataError(f"index {n} out of valid range, 0..{8 * len(data) - 1}", sqlstate="2202E")
+        raise subscript_error(f"index {n} out of valid range, 0..{8 * len(data) - 1}")
     return data[n // 8] >> n % 8 & 1
 
 
 def set_bit(data: bytes, n: int, value: int) -> bytes:
     """``set_bit``."""
     if value not in (0, 1):
-        raise DataError("new bit must be 0 or 1", sqlstate=_INVALID)
+        raise invalid_argument("new bit must be 0 or 1")
     get_bit(data, n)
     return set_byte(data, n // 8, data[n // 8] & ~(1 << n % 8) | value << n % 8)
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.runtime.datetimes import DAY_UNITS, ZONE_FIELDS, truncated_in_zone, unit_name
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.errors import DataError, NotSupportedError, invalid_argument
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.threads.decimal_context import EXACT
 from exdbsql.schema.values import date_style
@@ -42,7 +42,6 @@ _MICROSECONDS_IN: Final = {
 }
 _MONTHS_IN: Final = {"month": 1, "quarter": 3, "year": 12, "decade": 120, "century": 1200, "millennium": 12000}
 _OVERFLOW: Final = sqlstate.DATETIME_FIELD_OVERFLOW
-_INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
 
 def interval_part(field: str, value: Interval) -> Decimal:
@@ -76,7 +75,7 @@ def interval_part(field: str, value: Interval) -> Decimal:
             return Decimal(whole_seconds * 1_000_000 + microseconds).scaleb(-6, EXACT)
     if field in _FIELDS_OF_MOMENTS:
         raise NotSupportedError(f'unit "{field}" is not supported for type interval')
-    raise DataError(f'unit "{field}" not recognized for type interval', sqlstate=_INVALID)
+    raise invalid_argument(f'unit "{field}" not recognized for type interval')
 
 
 _FIELDS_OF_MOMENTS: Final = frozenset({"dow", "doy", "isodow", "isoyear", "julian", "week", *ZONE_FIELDS})
@@ -94,7 +93,7 @@ def trunc_interval(unit: str, value: Interval) -> Interval:
         return Interval(truncated_divmod(value.months, _MONTHS_IN[unit])[0] * _MONTHS_IN[unit])
     if unit == "week" or unit in ZONE_FIELDS:
         raise NotSupportedError(f'unit "{unit}" is not supported for type interval')
-    raise DataError(f'unit "{unit}" not recognized for type interval', sqlstate=_INVALID)
+    raise invalid_argument(f'unit "{unit}" not recognized for type interval')
 
 
 def make_interval(
@@ -152,7 +151,7 @@ def make_timestamptz(*parts: Any) -> datetime.datetime:
         return with_zone(made)
     name = parts[6]
     if name[:1].isdigit():
-        raise DataError(f'numeric time zone "{name}" must begin with "+" or "-"', sqlstate=_INVALID)
+        raise invalid_argument(f'numeric time zone "{name}" must begin with "+" or "-"')
     return moment_of(made, offset_zone(name) or named_zone(name))
 
 
@@ -255,7 +254,7 @@ def at_offset(offset: Interval, value: datetime.datetime) -> datetime.datetime:
     east = offset.microseconds
     if not isinstance(value, Infinite):
         if offset.months or offset.days:
-            raise DataError(f'interval time zone "{offset}" must not include months or days', sqlstate=_INVALID)
+            raise invalid_argument(f'interval time zone "{offset}" must not include months or days')
         east = truncated_divmod(east, 1_000_000)[0] * 1_000_000
     if value.tzinfo is None:
         return shifted(value, -east).replace(tzinfo=UTC)

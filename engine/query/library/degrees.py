@@ -7,8 +7,7 @@ import math
 from typing import Final
 
 from exdbsql.engine.query.runtime.arithmetic import check_float
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import beyond_range
 
 _RADIANS: Final = 0.0174532925199432957692
 _SIN_30: Final = math.sin(30 * _RADIANS)
@@ -41,7 +40,7 @@ _COT_45: Final = _cosine(45) / _sine(45)
 
 def _in_range(x: float) -> float:
     if math.isinf(x):
-        raise DataError("input is out of range", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE)
+        raise beyond_range("input is out of range")
     return math.fmod(x, 360)
 
 
@@ -93,7 +92,7 @@ def cot_degrees(x: float) -> float:
 
 def _checked(x: float) -> None:
     if not -1 <= x <= 1:
-        raise DataError("input is out of range", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE)
+        raise beyond_range("input is out of range")
 
 
 def _arcsine(x: float) -> float:

@@ -4,8 +4,7 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import subscript_error
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.versioning.overrides import overridable
 
@@ -34,4 +33,4 @@ def steps(path: Sequence[str | None]) -> Iterable[str | None]:
 def require_one_dimension(path: Sequence[str | None]) -> None:
     """Raise 2202E for a multidimensional array."""
     if path and isinstance(path[0], Array):
-        raise DataError("wrong number of array subscripts", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
+        raise subscript_error("wrong number of array subscripts")

@@ -12,7 +12,7 @@ from exdbsql.engine.query.library.json_values import node_of
 from exdbsql.engine.query.library.jsonb_reading import typed_node
 from exdbsql.engine.query.library.jsonpath import PathRun, is_of_the_document
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, Error, IntegrityError, ProgrammingError
+from exdbsql.schema.errors import DataError, Error, IntegrityError, ProgrammingError, invalid_argument
 from exdbsql.schema.memory.size_limits import OBJECT_BYTES, check_memory
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.preemption import yielding
@@ -156,7 +156,7 @@ class PathQuery:
         if target.is_array and not isinstance(node, list):
             raise DataError("expected JSON array", sqlstate=sqlstate.INVALID_TEXT_REPRESENTATION)
         if target.is_composite and not isinstance(node, dict):
-            raise DataError("expected JSON object", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+            raise invalid_argument("expected JSON object")
         if target.is_array or target.is_composite:
             return typed_node(node, target)
         return Jsonb.of_root(node) if target == JSONB else target.parse(write(node))

@@ -4,8 +4,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from exdbsql.engine.query.library.json_texts import json_array_elements, raw_elements, raw_members, raw_text
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import invalid_argument
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -22,7 +21,7 @@ def json_to_recordset(document: str, names: Sequence[str], types: Sequence[SqlTy
 
 def _record(text: str, names: Sequence[str], types: Sequence[SqlType]) -> tuple[Any, ...]:
     if not text.lstrip().startswith("{"):
-        raise DataError("argument must be an array of objects, or an object", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument("argument must be an array of objects, or an object")
     members = dict(raw_members(text))
     return tuple(_typed(members.get(name, "null"), t) for name, t in zip(names, types, strict=True))
 

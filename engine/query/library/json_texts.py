@@ -8,8 +8,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.library.json_paths import index_to_read, steps
 from exdbsql.engine.query.library.json_values import RawJson, quoted
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.errors import DataError, ProgrammingError, invalid_argument
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.json_text import check_syntax, check_text, write
 from exdbsql.schema.versioning.overrides import overridable
@@ -17,7 +16,6 @@ from exdbsql.schema.versioning.overrides import overridable
 _DECODER: Final = json.JSONDecoder(parse_float=str, parse_int=str)
 _BLANKS: Final = " \t\n\r"
 _KINDS: Final = {"{": "object", "[": "array", '"': "string", "t": "boolean", "f": "boolean", "n": "null"}
-_INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
 
 def json_typeof(text: str) -> str:
@@ -139,7 +137,7 @@ def json_path_text(text: str, path: Sequence[str | None]) -> str | None:
 
 def _require(text: str, first: str, what: str) -> None:
     if text.lstrip(_BLANKS)[:1] != first:
-        raise DataError(f"cannot {what}", sqlstate=_INVALID)
+        raise invalid_argument(f"cannot {what}")
 
 
 def json_array_length(text: str) -> int:

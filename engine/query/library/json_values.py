@@ -8,8 +8,7 @@ from decimal import Decimal
 from math import isfinite
 from typing import Any, Final
 
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, invalid_argument, subscript_error
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.memory.size_limits import SMALL, checked_join
 from exdbsql.schema.threads.preemption import yielding
@@ -30,7 +29,6 @@ from exdbsql.schema.values.session_zone import (
 from exdbsql.schema.values.typed_value import TypedValue
 from exdbsql.schema.versioning.overrides import overridable
 
-_INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 _TEXT: Final = frozenset((str,))
 _NODES: Final = frozenset((type(None), bool, int, str))
 """The classes whose values are nodes of a document as they are."""
@@ -164,10 +162,8 @@ def jsonb_build_array(*values: Any) -> Jsonb:
 
 def _members(values: Sequence[Any]) -> Iterator[tuple[str, Any]]:
     if len(values) % 2:
-        raise DataError(
-            "argument list must have even number of elements",
-            sqlstate=_INVALID,
-            hint="the arguments must be alternating keys and values",
+        raise invalid_argument(
+            "argument list must have even number of elements", hint="the arguments must be alternating keys and values"
         )
     for i in range(0, len(values), 2):
         yield object_key(values[i]), values[i + 1]
@@ -176,9 +172,9 @@ def _members(values: Sequence[Any]) -> Iterator[tuple[str, Any]]:
 def object_key(value: Any) -> str:
     """The text of a value as the key of an object."""
     if value is None:
-        raise DataError("the key of a JSON object must not be null", sqlstate=_INVALID)
+        raise invalid_argument("the key of a JSON object must not be null")
     if isinstance(value, (Array, Jsonb, RawJson, Record)):
-        raise DataError("key value must be scalar, not array, composite, or json", sqlstate=_INVALID)
+        raise invalid_argument("key value must be scalar, not array, composite, or json")
     return scalar_text(value)
 
 
@@ -207,18 +203,18 @@ def jsonb_build_object(*values: Any) -> Jsonb:
 def json_object_of(*arrays: Array) -> list[tuple[str, Any]]:
     """The members of ``json_object(text[])`` and ``json_object(keys, values)``."""
     if max(len(array.dimensions) for array in arrays) > 3 - len(arrays):
-        raise DataError("wrong number of array subscripts", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
+        raise subscript_error("wrong number of array subscripts")
     if len(arrays) == 2:
         if len(arrays[0]) != len(arrays[1]):
-            raise DataError("mismatched array dimensions", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
+            raise subscript_error("mismatched array dimensions")
         pairs = list(zip(arrays[0], arrays[1], strict=True))
     elif len(arrays[0].dimensions) == 2:
         if arrays[0].dimensions[1] != 2:
-            raise DataError("array must have two columns", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
+            raise subscript_error("array must have two columns")
         pairs = [tuple(pair) for pair in arrays[0]]
     else:
         if len(arrays[0]) % 2:
-            raise DataError("array must have even number of elements", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
+            raise subscript_error("array must have even number of elements")
         pairs = list(zip(arrays[0][::2], arrays[0][1::2], strict=True))
     if any(key is None for key, _ in yielding(pairs)):
         raise DataError("null value not allowed for object key", sqlstate="22004")
@@ -278,5 +274,5 @@ def member_node(pair: tuple[Any, Any]) -> tuple[str, Any]:
 
 def _field(key: Any) -> str:
     if key is None:
-        raise DataError("field name must not be null", sqlstate=_INVALID)
+        raise invalid_argument("field name must not be null")
     return object_key(key)

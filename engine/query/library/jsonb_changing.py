@@ -6,20 +6,18 @@ Stored rows share their documents, so these functions never change an argument i
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Any
 
 from exdbsql.engine.query.library.json_paths import require_one_dimension
 from exdbsql.engine.query.library.json_values import quoted
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, invalid_argument
 from exdbsql.schema.memory.size_limits import checked_join
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.value_size import checked_document
 from exdbsql.schema.values.json_text import ordered, write
 from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.schema.versioning.overrides import overridable
-
-_INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
 
 def jsonb_concat(left: Jsonb, right: Jsonb) -> Jsonb:
@@ -43,16 +41,16 @@ def jsonb_delete_keys(document: Jsonb, keys: Sequence[str | None]) -> Jsonb:
     root = document.root
     if isinstance(root, list):
         return Jsonb.of_root([n for n in yielding(root) if not (isinstance(n, str) and n in keys)])
-    raise DataError("cannot delete from scalar", sqlstate=_INVALID)
+    raise invalid_argument("cannot delete from scalar")
 
 
 def jsonb_delete_index(document: Jsonb, index: int) -> Jsonb:
     """``document - index``."""
     root = document.root
     if isinstance(root, dict):
-        raise DataError("cannot delete from object using integer index", sqlstate=_INVALID)
+        raise invalid_argument("cannot delete from object using integer index")
     if not isinstance(root, list):
-        raise DataError("cannot delete from scalar", sqlstate=_INVALID)
+        raise invalid_argument("cannot delete from scalar")
     place = index + len(root) if index < 0 else index
     return Jsonb.of_root([n for i, n in enumerate(root) if i != place])
 
@@ -60,7 +58,7 @@ def jsonb_delete_index(document: Jsonb, index: int) -> Jsonb:
 def jsonb_delete_path(document: Jsonb, path: Sequence[str | None]) -> Jsonb:
     """``document #- path``."""
     if document.is_scalar:
-        raise DataError("cannot delete path in scalar", sqlstate=_INVALID)
+        raise invalid_argument("cannot delete path in scalar")
     if has_no_effect(document, path, adds=False):
         return document
     return Jsonb.of_root(_changed(document.root, _path(path), 0, _Deletion()))
@@ -69,7 +67,7 @@ def jsonb_delete_path(document: Jsonb, path: Sequence[str | None]) -> Jsonb:
 def jsonb_set(document: Jsonb, path: Sequence[str | None], value: Jsonb, create: bool = True) -> Jsonb:
     """``jsonb_set(document, path, value, create_if_missing)``."""
     if document.is_scalar:
-        raise DataError("cannot set path in scalar", sqlstate=_INVALID)
+        raise invalid_argument("cannot set path in scalar")
     if has_no_effect(document, path, adds=create):
         return document
     checked_document(value.root, len(path))
@@ -87,9 +85,8 @@ def jsonb_set_lax(
     if document is None or path is None or create is None:
         return None
     if treatment not in ("use_json_null", "delete_key", "return_target", "raise_exception"):
-        raise DataError(
-            'null_value_treatment must be "delete_key", "return_target", "use_json_null", or "raise_exception"',
-            sqlstate=_INVALID,
+        raise invalid_argument(
+            'null_value_treatment must be "delete_key", "return_target", "use_json_null", or "raise_exception"'
         )
     if value is not None or treatment == "use_json_null":
         return jsonb_set(document, path, Jsonb.of_root(None) if value is None else value, create)
@@ -106,7 +103,7 @@ def jsonb_set_lax(
 def jsonb_insert(document: Jsonb, path: Sequence[str | None], value: Jsonb, after: bool = False) -> Jsonb:
     """``jsonb_insert(document, path, value, insert_after)``."""
     if document.is_scalar:
-        raise DataError("cannot set path in scalar", sqlstate=_INVALID)
+        raise invalid_argument("cannot set path in scalar")
     if has_no_effect(document, path, adds=True):
         return document
     checked_document(value.root, len(path))
@@ -157,7 +154,7 @@ class _Insertion:
 
     def member(self, node: dict[str, Any], key: str) -> dict[str, Any]:
         if key in node:
-            raise DataError("cannot replace existing key", sqlstate=_INVALID, hint="try jsonb_set to replace key value")
+            raise invalid_argument("cannot replace existing key", hint="try jsonb_set to replace key value")
         return ordered([*node.items(), (key, self.value)])
 
     def element(self, node: list[Any], place: int, present: bool) -> list[Any]:

@@ -4,17 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from decimal import Decimal
-from typing import Any, Final
+from typing import Any
 
 from exdbsql.engine.query.library.json_paths import index_to_read, steps
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import invalid_argument
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values import jsonb as documents
 from exdbsql.schema.values.json_text import write
 from exdbsql.schema.values.jsonb import MISSING, Jsonb
-
-_INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
 
 def _step(node: Any, key: str | int) -> tuple[bool, Any]:
@@ -147,14 +144,14 @@ def _array(document: Jsonb, what: str) -> list[Any]:
     root = document.root
     if isinstance(root, list):
         return root
-    raise DataError(f"cannot {what} {'an object' if isinstance(root, dict) else 'a scalar'}", sqlstate=_INVALID)
+    raise invalid_argument(f"cannot {what} {'an object' if isinstance(root, dict) else 'a scalar'}")
 
 
 def _object(document: Jsonb, what: str) -> Iterable[tuple[str, Any]]:
     if members := document.members():
         return zip(*members)  # noqa: B905  the argument is slow
     root = document.root
-    raise DataError(f"cannot {what} {'an array' if isinstance(root, list) else 'a scalar'}", sqlstate=_INVALID)
+    raise invalid_argument(f"cannot {what} {'an array' if isinstance(root, list) else 'a scalar'}")
 
 
 def jsonb_array_elements(document: Jsonb) -> list[tuple[Jsonb]]:
@@ -194,7 +191,7 @@ def jsonb_to_record(document: Jsonb, names: Sequence[str], parsers: Sequence[Any
 
 def _record(node: Any, names: Sequence[str], parsers: Sequence[Any]) -> tuple[Any, ...]:
     if not isinstance(node, dict):
-        raise DataError("argument must be an array of objects, or an object", sqlstate=_INVALID)
+        raise invalid_argument("argument must be an array of objects, or an object")
     return tuple(typed_node(node.get(name), parser) for name, parser in zip(names, parsers, strict=True))
 
 
@@ -221,4 +218,4 @@ def jsonb_to_scalar(document: Jsonb, name: str) -> Any:
     if name != "boolean" and isinstance(root, (int, Decimal)) and not isinstance(root, bool):
         return Decimal(root)
     found = documents.kind(document)
-    raise DataError(f"cannot cast jsonb {found} to type {name}", sqlstate=_INVALID)
+    raise invalid_argument(f"cannot cast jsonb {found} to type {name}")

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, invalid_argument
 from exdbsql.schema.memory.size_limits import check_elements
 from exdbsql.schema.types.value_size import checked_document
 from exdbsql.schema.values.json_text import ordered
@@ -35,12 +35,12 @@ def _assigned(node: Any, path: Sequence[str], depth: int, value: Any) -> Any:
     if isinstance(node, dict):
         return ordered([*node.items(), (key, _assigned(node.get(key, _MISSING), path, depth + 1, value))])
     if not isinstance(node, list):
-        raise DataError("cannot assign to a member of a jsonb scalar", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument("cannot assign to a member of a jsonb scalar")
     element = f"path element at position {depth + 1}"
     if index is None:
         raise DataError(f'{element} is not an integer: "{key}"', sqlstate=sqlstate.INVALID_TEXT_REPRESENTATION)
     if index < -len(node):
-        raise DataError(f"{element} is out of range: {index}", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument(f"{element} is out of range: {index}")
     check_elements(max(index + 1, len(node)))
     items = node + [None] * (index + 1 - len(node))
     items[index] = _assigned(node[index] if index < len(node) else _MISSING, path, depth + 1, value)

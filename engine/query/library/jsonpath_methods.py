@@ -6,8 +6,7 @@ from decimal import ROUND_CEILING, ROUND_FLOOR, Decimal
 from typing import Any, Final
 
 from exdbsql.engine.query.library import jsonpath_datetimes as moments
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, invalid_argument
 from exdbsql.schema.threads.decimal_context import negated
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, NUMERIC, numeric
 from exdbsql.schema.values.json_text import whole_number, write
@@ -78,7 +77,7 @@ def _number(item: Any, name: str, modifiers: tuple[int, ...]) -> Any:
     if not (is_number(item) or isinstance(item, str)):
         raise _not_applicable(name, "string or numeric")
     if modifiers and not (modifiers[0] >= 1 and max(map(abs, modifiers)) <= _MAX_PRECISION):
-        raise DataError("precision or scale of .decimal() is out of range", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument("precision or scale of .decimal() is out of range")
     target = numeric(*modifiers) if modifiers else _TYPES[name]
     try:
         return Jsonb(target.parse(item) if isinstance(item, str) else target.coerce(item)).root

@@ -9,8 +9,7 @@ from typing import Final
 from exdbsql.engine.query.library.number_patterns import Pattern, number_pattern
 from exdbsql.engine.query.library.numeric_functions import numeric_power
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.errors import NotSupportedError, beyond_range
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.conversion import unreadable
 
@@ -31,7 +30,7 @@ def to_number(text: str, template: str) -> Decimal | None:
     if not reader.has_digits:
         raise unreadable("numeric", text)
     if len(reader.whole.lstrip("0")) > pattern.before + pattern.shift:
-        raise DataError("numeric field overflow", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE)
+        raise beyond_range("numeric field overflow")
     number = NUMERIC_CONTEXT.plus(Decimal(f"{reader.sign}{reader.whole or 0}.{reader.fraction or ''}"))
     if "V" in pattern.flags:
         return NUMERIC_CONTEXT.multiply(number, numeric_power(Decimal(10), Decimal(-pattern.shift)))

@@ -19,13 +19,11 @@ from exdbsql.engine.query.runtime.arithmetic import (
     scale_of,
     special_quotient,
 )
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, beyond_range, invalid_argument, subscript_error
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN, ordered_float
 
-_OUT_OF_RANGE: Final = sqlstate.NUMERIC_VALUE_OUT_OF_RANGE
 _FACTORS: Final = 500
 
 
@@ -37,9 +35,7 @@ def random_number(transaction: Any) -> float:
 def set_seed(transaction: Any, seed: float) -> str:
     """``setseed``; gives the empty text that void is."""
     if not -1 <= seed <= 1:
-        raise DataError(
-            f"setseed parameter {seed:g} is out of allowed range [-1,1]", sqlstate=sqlstate.INVALID_PARAMETER_VALUE
-        )
+        raise invalid_argument(f"setseed parameter {seed:g} is out of allowed range [-1,1]")
     if transaction is not None:
         transaction.given_values.set_seed(seed)
     return ""
@@ -58,11 +54,11 @@ def in_domain(function: Callable[[float], float]) -> Callable[[float], float]:
         except ValueError:
             if math.isnan(x):
                 return x
-            raise DataError("input is out of range", sqlstate=_OUT_OF_RANGE) from None
+            raise beyond_range("input is out of range") from None
         except OverflowError:
             if function in _GROWING:
                 return math.copysign(math.inf, x) if function is math.sinh else math.inf
-            raise DataError("value out of range: overflow", sqlstate=_OUT_OF_RANGE) from None
+            raise beyond_range("value out of range: overflow") from None
 
     checked.__name__ = f"checked_{function.__name__}"
     return checked
@@ -71,7 +67,7 @@ def in_domain(function: Callable[[float], float]) -> Callable[[float], float]:
 def cotangent(x: float) -> float:
     """``cot``."""
     if math.isinf(x):
-        raise DataError("input is out of range", sqlstate=_OUT_OF_RANGE)
+        raise beyond_range("input is out of range")
     tangent = math.tan(x)
     return math.inf if tangent == 0 else check_float(1 / tangent, x)
 
@@ -87,9 +83,9 @@ _atanh: Final = in_domain(math.atanh)
 def factorial(n: int) -> Decimal:
     """``factorial``."""
     if n < 0:
-        raise DataError("factorial of a negative number is undefined", sqlstate=_OUT_OF_RANGE)
+        raise beyond_range("factorial of a negative number is undefined")
     if n > 32177:
-        raise DataError("value overflows numeric format", sqlstate=_OUT_OF_RANGE)
+        raise beyond_range("value overflows numeric format")
     product = Decimal(1)
     for start in range(1, n + 1, _FACTORS):  # converting one large integer would take quadratic time in C
         if preempted:
@@ -148,7 +144,7 @@ def _quotient(dividend: Any, divisor: Any) -> int:
 def width_bucket_of(x: Any, thresholds: Array) -> int:
     """``width_bucket(x, thresholds)``."""
     if len(thresholds.dimensions) > 1:
-        raise DataError("thresholds must be one-dimensional array", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
+        raise subscript_error("thresholds must be one-dimensional array")
     if None in thresholds.elements:
         raise DataError("thresholds array must not contain NULLs", sqlstate="22004")
     return bisect.bisect_right(thresholds.elements, x)
@@ -287,7 +283,7 @@ def percentile_disc(values: Sequence[Any], fraction: float | None) -> Any:
 
 def _check_fraction(fraction: float) -> None:
     if not 0 <= fraction <= 1:
-        raise DataError(f"percentile value {fraction:g} is not between 0 and 1", sqlstate=_OUT_OF_RANGE)
+        raise beyond_range(f"percentile value {fraction:g} is not between 0 and 1")
 
 
 def percentiles(function: Any, values: Sequence[Any], fractions: Array | None) -> Array | None:

@@ -9,8 +9,7 @@ from decimal import ROUND_HALF_UP, Context, Decimal, getcontext, localcontext
 from typing import Final
 
 from exdbsql.engine.query.runtime.arithmetic import MAX_SCALE, NUMERIC_CONTEXT, WIDE_CONTEXT, division_by_zero, scale_of
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, value_too_large
 from exdbsql.schema.threads.decimal_context import new_context
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.values.numbers import numeric_overflow
@@ -113,7 +112,7 @@ def numeric_log(base: Decimal, x: Decimal) -> Decimal:
     weight = _logarithm_weight(x) - _logarithm_weight(base)
     scale = _bounded(_SIGNIFICANT_DIGITS - weight, base, x)
     if weight > _MOST_DIGITS:
-        raise DataError("the base of the logarithm is too close to 1", sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED)
+        raise value_too_large("the base of the logarithm is too close to 1")
     with localcontext(_digits(scale, weight)):
         found = _ln(x) / _ln(base)
     return _scaled(found, scale)

@@ -9,7 +9,7 @@ from typing import Final
 from exdbsql.engine.query.runtime.posix_syntax import with_options
 from exdbsql.engine.query.runtime.regular_expressions import Expression, Match, compiled, regular_expression
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import invalid_argument
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.memory.size_limits import SMALL, check_size, checked_join
 from exdbsql.schema.threads.preemption import yielding
@@ -69,10 +69,8 @@ def _groups(found: Match) -> Array:
 def regexp_match(text: str, pattern: str, flags: str = "") -> Array | None:
     """``regexp_match``."""
     if "g" in flags:
-        raise DataError(
-            'regexp_match() does not support the "global" option',
-            sqlstate=_INVALID,
-            hint="use the regexp_matches function instead",
+        raise invalid_argument(
+            'regexp_match() does not support the "global" option', hint="use the regexp_matches function instead"
         )
     found = expression(pattern, flags).search(text)
     return None if found is None else _groups(found)
@@ -126,7 +124,7 @@ def regexp_instr(
 ) -> int:
     """``regexp_instr``: where the n-th match (or a group of it) begins, or with `behind` what follows it; 0 for none."""
     if behind not in (0, 1):
-        raise DataError(f'invalid value for parameter "endoption": {behind}', sqlstate=_INVALID)
+        raise invalid_argument(f'invalid value for parameter "endoption": {behind}')
     span = _nth_span(text, pattern, start, n, flags, group)
     return 0 if span is None else span[behind] + 1
 
@@ -152,7 +150,7 @@ def _nth_span(text: str, pattern: str, start: int, n: int, flags: str, group: in
 
 def _require_at_least(name: str, value: int, least: int) -> None:
     if value < least:
-        raise DataError(f'invalid value for parameter "{name}": {value}', sqlstate=_INVALID)
+        raise invalid_argument(f'invalid value for parameter "{name}": {value}')
 
 
 def regexp_replace_from(text: str, pattern: str, new: str, start: int, n: int = 1, flags: str = "") -> str:

@@ -7,8 +7,7 @@ from datetime import datetime
 from decimal import Decimal
 from typing import Any, Final
 
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import invalid_argument
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.interval_arithmetic import add_interval
@@ -41,7 +40,7 @@ def series_of_timestamps(start: datetime, stop: datetime, step: Interval) -> lis
 
 def _ascends(step: int | Decimal) -> bool:
     if step == 0:
-        raise DataError("step size cannot equal zero", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument("step size cannot equal zero")
     return step > 0
 
 
@@ -56,7 +55,7 @@ def _integers(start: int, stop: int, step: int = 1) -> Iterator[tuple[int]]:
 def _numerics(start: Decimal, stop: Decimal, step: Decimal = Decimal(1)) -> Iterator[tuple[Decimal]]:
     for name, number in (("start value", start), ("stop value", stop), ("step size", step)):
         if not Decimal(number).is_finite():
-            raise DataError(f"{name} cannot be NaN or infinity", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+            raise invalid_argument(f"{name} cannot be NaN or infinity")
     value, ascends = Decimal(start), _ascends(step)
     while value <= stop if ascends else value >= stop:
         if preempted:

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, beyond_range, invalid_argument, value_too_large
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.memory.size_limits import SMALL, byte_length, check_size
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
@@ -18,7 +18,6 @@ from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.versioning.overrides import overridable
 
-_INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 _MAX_DIGITS: Final = 10
 _MAX_COMBINING: Final = 2048
 _SPECIFIER: Final = re.compile(r"%(?:(\d+)\$)?(-)?(?:(\d+)|\*(?:(\d+)\$)?)?(.?)", re.DOTALL | re.ASCII)
@@ -34,12 +33,12 @@ def format_text(template: str | None, *values: Any) -> str | None:
     def value_at(position: str | None) -> Any:
         if position is not None:
             if not position.strip("0"):
-                raise DataError("format specifies argument 0, but arguments are numbered from 1", sqlstate=_INVALID)
+                raise invalid_argument("format specifies argument 0, but arguments are numbered from 1")
             taken[0] = _number(position)
         else:
             taken[0] += 1
         if taken[0] > len(values):
-            raise DataError("too few arguments for format()", sqlstate=_INVALID)
+            raise invalid_argument("too few arguments for format()")
         return values[taken[0] - 1]
 
     def piece(found: re.Match[str]) -> str:
@@ -56,7 +55,7 @@ def format_text(template: str | None, *values: Any) -> str | None:
             size = _number(width) if width else 0
         if kind not in "sIL" or not kind:
             what = f'unrecognized format() type specifier "{kind}"' if kind else "unterminated format() type specifier"
-            raise DataError(what, sqlstate=_INVALID, hint='for a single "%" use "%%"')
+            raise invalid_argument(what, hint='for a single "%" use "%%"')
         shown = _formatted(kind, value_at(position))
         total += max(abs(size), len(shown))
         if total > SMALL:
@@ -68,7 +67,7 @@ def format_text(template: str | None, *values: Any) -> str | None:
 
 def _number(digits: str) -> int:
     if len(digits) > _MAX_DIGITS:
-        raise DataError("number is out of range", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE)
+        raise beyond_range("number is out of range")
     return int(digits)
 
 
@@ -103,7 +102,7 @@ def quote_nullable(value: Any) -> str:
 def normalize(text: str, form: str = "NFC") -> str:
     """``normalize``."""
     if form.upper() not in ("NFC", "NFD", "NFKC", "NFKD"):
-        raise DataError(f"invalid normalization form: {form}", sqlstate=_INVALID)
+        raise invalid_argument(f"invalid normalization form: {form}")
     convert = partial(unicodedata.normalize, form.upper())  # type: ignore[arg-type]  # one of the four
     if len(text) > _MAX_COMBINING and not text.isascii():
         _check_combining(text)
@@ -117,8 +116,7 @@ def _check_combining(text: str) -> None:
     for character in yielding(text):
         run = run + 1 if unicodedata.combining(unicodedata.normalize("NFKD", character)[0]) else 0
         if run > _MAX_COMBINING:
-            message = f"cannot normalize more than {_MAX_COMBINING} consecutive combining characters"
-            raise DataError(message, sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED)
+            raise value_too_large(f"cannot normalize more than {_MAX_COMBINING} consecutive combining characters")
 
 
 def quote_identifier(name: str) -> str:
@@ -140,13 +138,13 @@ def parse_ident(text: str, strict: bool = True) -> Array:
             give_way()
         found = re.match(r'\s*(?:"((?:[^"]|"")+)"|([A-Za-z_\x80-\U0010ffff][\w$]*))\s*', rest)
         if found is None:
-            raise DataError(f'string is not a valid identifier: "{text}"', sqlstate=_INVALID)
+            raise invalid_argument(f'string is not a valid identifier: "{text}"')
         parts.append(found[1].replace('""', '"') if found[1] is not None else found[2].lower())
         rest = rest[found.end() :]
         if not rest or not (strict or rest[0] == "."):
             return Array.of_elements(tuple(parts))
         if rest[0] != ".":
-            raise DataError(f'string is not a valid identifier: "{text}"', sqlstate=_INVALID)
+            raise invalid_argument(f'string is not a valid identifier: "{text}"')
         rest = rest[1:]
 
 
@@ -161,7 +159,7 @@ def unistr(text: str) -> str:
             raise DataError("invalid Unicode escape", sqlstate=sqlstate.SYNTAX_ERROR)
         code = int(digits, 16)
         if code > sys.maxunicode or code == 0:
-            raise DataError(f"invalid Unicode code point: {code:04X}", sqlstate=_INVALID)
+            raise invalid_argument(f"invalid Unicode code point: {code:04X}")
         return chr(code)
 
     units = UNICODE_ESCAPE.sub(character, text)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import ProgrammingError, invalid_option
 from exdbsql.schema.lexer.tokens import scan, tokenize
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.reader import END
@@ -59,11 +59,11 @@ def read_explain(sql: str) -> ExplainOptions | None:
         raise reader.error(expected="a statement")
     options = ExplainOptions(reader.start, python=python, **({"timing": analyze, "summary": analyze} | given))
     if (options.wal or options.timing) and not analyze:
-        raise _invalid(f"EXPLAIN option {'WAL' if options.wal else 'TIMING'} requires ANALYZE")
+        raise invalid_option(f"EXPLAIN option {'WAL' if options.wal else 'TIMING'} requires ANALYZE")
     if options.generic_plan and analyze:
-        raise _invalid("EXPLAIN options ANALYZE and GENERIC_PLAN cannot be used together")
+        raise invalid_option("EXPLAIN options ANALYZE and GENERIC_PLAN cannot be used together")
     if python and options.format != "text":
-        raise _invalid("EXPLAIN PYTHON requires the text format")
+        raise invalid_option("EXPLAIN PYTHON requires the text format")
     return options
 
 
@@ -93,9 +93,5 @@ def _value(name: str, value: str | None) -> str | bool:
     if value is None:
         raise ProgrammingError("format requires a parameter", sqlstate=sqlstate.SYNTAX_ERROR)
     if value.lower() not in ("text", "json", "yaml", "xml"):
-        raise _invalid(f'unrecognized value for EXPLAIN option "format": "{value}"')
+        raise invalid_option(f'unrecognized value for EXPLAIN option "format": "{value}"')
     return value.lower()
-
-
-def _invalid(message: str) -> ProgrammingError:
-    return ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)

@@ -11,7 +11,7 @@ from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decim
 from typing import Any, Final, NoReturn
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.errors import DataError, NotSupportedError, beyond_range
 from exdbsql.schema.threads.decimal_context import EXACT, new_context
 from exdbsql.schema.values.float_digits import double_for_real
 from exdbsql.schema.values.numbers import NUMERIC_MAX_EXPONENT, NUMERIC_MIN_EXPONENT, without_exponent
@@ -38,7 +38,7 @@ MAX_SCALE: Final = 1000
 
 def out_of_range(type_name: str) -> NoReturn:
     """Raise 22003 for an integer type."""
-    raise DataError(f"{type_name} out of range", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE)
+    raise beyond_range(f"{type_name} out of range")
 
 
 def check_float(value: float, *operands: float) -> float:
@@ -46,7 +46,7 @@ def check_float(value: float, *operands: float) -> float:
     if value != value:  # noqa: PLR0124  NaN alone
         return NAN
     if math.isinf(value) and not any(math.isinf(x) for x in operands):
-        raise DataError("value out of range: overflow", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE)
+        raise beyond_range("value out of range: overflow")
     return value
 
 
@@ -241,9 +241,7 @@ def numeric_to_float(x: Decimal) -> float:
     if value == value and abs(value) != math.inf:  # noqa: PLR0124  NaN alone differs from itself
         return value
     if x.is_finite():
-        raise DataError(
-            f'"{x:.20g}" is out of range for type double precision', sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE
-        )
+        raise beyond_range(f'"{x:.20g}" is out of range for type double precision')
     return check_float(value, value)
 
 
@@ -257,9 +255,9 @@ def float_to_real(x: float | Decimal) -> float:
     try:
         value: float = struct.unpack("<f", struct.pack("<f", x if type(x) is float else double_for_real(x)))[0]
     except OverflowError:
-        raise DataError("value out of range: overflow", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE) from None
+        raise beyond_range("value out of range: overflow") from None
     if value == 0 and x:
-        raise DataError("value out of range: underflow", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE)
+        raise beyond_range("value out of range: underflow")
     return check_float(value, value)
 
 
@@ -319,10 +317,10 @@ def power(x: float, y: float) -> float:
     try:
         found = math.pow(x, y)
         if found == 0 and x and math.isfinite(x) and math.isfinite(y):
-            raise DataError("value out of range: underflow", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE)
+            raise beyond_range("value out of range: underflow")
         return check_float(found, x, y)
     except OverflowError:
-        raise DataError("value out of range: overflow", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE) from None
+        raise beyond_range("value out of range: overflow") from None
 
 
 def exponential(x: float) -> float:
@@ -330,10 +328,10 @@ def exponential(x: float) -> float:
     try:
         found = math.exp(x)
         if found == 0 and math.isfinite(x):
-            raise DataError("value out of range: underflow", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE)
+            raise beyond_range("value out of range: underflow")
         return check_float(found, x)
     except OverflowError:
-        raise DataError("value out of range: overflow", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE) from None
+        raise beyond_range("value out of range: overflow") from None
 
 
 def logarithm(x: float) -> float:

@@ -8,7 +8,7 @@ from operator import attrgetter
 from typing import Any, Final
 
 from exdbsql.engine.query.runtime.arithmetic import numeric_divide
-from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.errors import DataError, NotSupportedError, invalid_argument
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.threads.decimal_context import EXACT
 from exdbsql.schema.values import date_style
@@ -98,7 +98,7 @@ def date_part(field: str, value: Any) -> Decimal | None:
     else:
         moment, allowed = midnight(value), _DATE_FIELDS
     if field not in _FIELDS:
-        raise DataError(f'unit "{field}" not recognized for this type', sqlstate="22023")
+        raise invalid_argument(f'unit "{field}" not recognized for this type')
     if field not in allowed:
         raise NotSupportedError(f'unit "{field}" is not supported for this type')
     if isinstance(value, Infinite):
@@ -172,7 +172,7 @@ def date_trunc(unit: str, value: datetime.datetime) -> datetime.datetime:
     if unit not in _TRUNCATIONS and (unit := unit_name(unit)) not in _TRUNCATIONS:
         if unit in ZONE_FIELDS:
             raise NotSupportedError(f'unit "{unit}" is not supported for this type')
-        raise DataError(f'unit "{unit}" not recognized for this type', sqlstate="22023")
+        raise invalid_argument(f'unit "{unit}" not recognized for this type')
     if type(value) is not _Moment and isinstance(value, Infinite):
         return value
     if value.tzinfo is None or (zone := date_style.current.get().zone) is None:

@@ -6,8 +6,7 @@ from collections.abc import Callable
 from typing import Any, AnyStr, Final
 
 from exdbsql.engine.query.runtime.letter_case import lower_case, upper_case
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, invalid_argument, value_too_large
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.memory.size_limits import SMALL, byte_length, check_size, checked_join
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
@@ -242,7 +241,7 @@ def replace(text: str, old: str, new: str) -> str:
 def split_part(text: str, delimiter: str, n: int) -> str:
     """The n-th field; from the end where n is negative."""
     if n == 0:
-        raise DataError("field position must not be zero", sqlstate="22023")
+        raise invalid_argument("field position must not be zero")
     if len(text) > SMALL and delimiter:
         return _field(text, delimiter, n - 1 if n > 0 else text.count(delimiter) + 1 + n)
     parts = text.split(delimiter) if delimiter else [text]
@@ -295,9 +294,9 @@ def ascii_code(text: str) -> int:
 def character(code: int) -> str:
     """The character with a code point."""
     if code < 0:
-        raise DataError("character number must be positive", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument("character number must be positive")
     if not 0 < code < 0x110000 or 0xD800 <= code < 0xE000:
-        raise DataError(f"requested character not valid: {code}", sqlstate="54000")
+        raise value_too_large(f"requested character not valid: {code}")
     return chr(code)
 
 

@@ -14,7 +14,7 @@ from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.row_locks import catch_up, lock_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, IntegrityError, NotSupportedError, OperationalError
+from exdbsql.schema.errors import IntegrityError, NotSupportedError, OperationalError, invalid_argument
 from exdbsql.schema.isolation.lock_modes import FOR_UPDATE
 from exdbsql.schema.model.large_objects import MAX_BYTES, PAGE_BYTES, LargeObject, missing_object
 from exdbsql.schema.model.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS
@@ -30,11 +30,6 @@ def may_have_objects(txn: Transaction) -> bool:
     """False if the transaction certainly sees no large object in any database."""
     store = txn._database.tables_by_id[LARGE_OBJECTS.id]
     return store in txn.by_table or store.count_at(txn.snapshot) != 0
-
-
-def invalid_argument(message: str) -> DataError:
-    """The error 22023."""
-    return DataError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
 
 
 class LargeObjects:

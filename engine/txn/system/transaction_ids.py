@@ -14,7 +14,7 @@ from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, OperationalError
+from exdbsql.schema.errors import OperationalError, invalid_argument
 from exdbsql.schema.model.system_tables import ASSIGNED_IDS, OUTCOMES
 
 FIRST_NORMAL_ID: Final = 3
@@ -55,8 +55,7 @@ class TransactionIds:
     def status(self, transaction_id: int) -> str | None:
         """The result of ``pg_xact_status``, which is None if the outcome is no longer kept."""
         if not 0 <= transaction_id < self.upcoming:
-            message = f"transaction ID {transaction_id % 2**64} is in the future"
-            raise DataError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+            raise invalid_argument(f"transaction ID {transaction_id % 2**64} is in the future")
         if transaction_id in self.running:
             return "in progress"
         if 0 < transaction_id < FIRST_NORMAL_ID:

@@ -11,8 +11,7 @@ from dataclasses import replace
 from math import isfinite
 from typing import Final
 
-from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_option
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
@@ -70,9 +69,7 @@ class Setting:
 
 def invalid_value(name: str, value: str, hint: str | None = None) -> ProgrammingError:
     """The error 22023."""
-    return ProgrammingError(
-        f'invalid value for parameter "{name}": "{value}"', sqlstate=states.INVALID_PARAMETER_VALUE, hint=hint
-    )
+    return invalid_option(f'invalid value for parameter "{name}": "{value}"', hint=hint)
 
 
 def text(default: str, check: Check = lambda name, value: value) -> Setting:
@@ -86,9 +83,7 @@ def boolean(default: str) -> Setting:
     def check(name: str, value: str) -> str:
         meanings = {meaning for word, meaning in _TRUTH.items() if word.startswith(value.lower())}
         if len(meanings) != 1:
-            raise ProgrammingError(
-                f'parameter "{name}" requires a Boolean value', sqlstate=states.INVALID_PARAMETER_VALUE
-            )
+            raise invalid_option(f'parameter "{name}" requires a Boolean value')
         return meanings.pop()
 
     return Setting(default, check, "bool")
@@ -162,10 +157,9 @@ def _number(default: str, type_name: str, low: float, high: float, unit: str | N
             number = round(number)
         if not low <= number <= high:
             given, least, most = (number_text(one, type_name) for one in (number, low, high))
-            raise ProgrammingError(
+            raise invalid_option(
                 f'{given}{f" {unit}" if unit else ""} is outside the valid range for parameter "{name}"'
                 f" ({least} .. {most})",
-                sqlstate=states.INVALID_PARAMETER_VALUE,
                 hint=_unit_hint(unit),
             )
         return _in_largest_unit(number, type_name, unit) if unit and number > 0 else number_text(number, type_name)

@@ -16,7 +16,7 @@ from typing import Final
 
 from exdbsql.commands.syntax.copy_options import CopyOptions
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, value_too_large
 
 LONGEST_RECORD: Final = 1 << 30
 """Characters; PostgreSQL's bound is a gigabyte."""
@@ -88,9 +88,7 @@ class Records:
     def _keep(self, text: str) -> str:
         self._rest_length += len(text)
         if self._rest_length > LONGEST_RECORD:
-            raise DataError(
-                f"record is longer than {LONGEST_RECORD} characters", sqlstate=states.PROGRAM_LIMIT_EXCEEDED
-            )
+            raise value_too_large(f"record is longer than {LONGEST_RECORD} characters")
         self._rest.append(text)
         if self._options.is_csv:
             self._in_quotes = self.quoted_after(text, self._in_quotes)

@@ -25,13 +25,13 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.rows import insert_rows
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import ProgrammingError, invalid_table
 from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import schema_of
 from exdbsql.schema.model.ddl_statements import CreateTable
 from exdbsql.schema.model.table import Table
-from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION, SYNTAX_ERROR
+from exdbsql.schema.sqlstate import SYNTAX_ERROR
 from exdbsql.schema.types.collations import collate_sql
 from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.pseudo_types import is_pseudo
@@ -54,7 +54,7 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     names = [*statement.columns, *[column.name for column in columns[len(statement.columns) :]]]
     for name, column in zip(names, columns, strict=True):
         if column.sql_type is not None and is_pseudo(column.sql_type):
-            raise ProgrammingError(f'column "{name}" has pseudo-type record', sqlstate=INVALID_TABLE_DEFINITION)
+            raise invalid_table(f'column "{name}" has pseudo-type record')
     if statement.on_commit is None:
         schema = require_schema(transaction.below, schema_of(statement.name))
         transaction.below.access.require(session.settings.current_user, schema, "CREATE")

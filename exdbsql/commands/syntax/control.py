@@ -42,13 +42,12 @@ from exdbsql.commands.syntax.exchange_syntax import read_evict, read_exchange, r
 from exdbsql.commands.syntax.materialized_view_syntax import read_create_materialized, read_refresh
 from exdbsql.commands.syntax.prepared_syntax import read_deallocate, read_execute, read_explain_execute, read_prepare
 from exdbsql.common.result import Parameters
-from exdbsql.schema import sqlstate as states
 from exdbsql.schema.ddl.access import LOOKAHEAD, is_access_statement, read_oid
 from exdbsql.schema.ddl.comments import read_comment_text
 from exdbsql.schema.ddl.names import read_cascade, read_constant
 from exdbsql.schema.ddl.storage import accept_tablespace
 from exdbsql.schema.ddl.table import accept_storage, accept_temporary, read_on_commit
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import invalid_option
 from exdbsql.schema.isolation.isolation_levels import REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema.isolation.lock_modes import ACCESS_EXCLUSIVE_LOCK, KEYWORDS
 from exdbsql.schema.lexer.identifiers import quote_names
@@ -366,7 +365,7 @@ def _set(reader: UtilityReader) -> Control:
         return SetVariable(name, None, local)
     values = reader.list_of(_value)
     if len(values) > 1 and name not in _LISTS:
-        raise ProgrammingError(f"SET {name} takes only one argument", sqlstate=states.INVALID_PARAMETER_VALUE)
+        raise invalid_option(f"SET {name} takes only one argument")
     return SetVariable(name, quote_names(values) if name == "search_path" else ", ".join(values), local)
 
 

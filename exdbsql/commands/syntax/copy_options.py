@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_option
 from exdbsql.schema.files.encodings import python_encoding
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
@@ -104,12 +104,8 @@ def options_of(given: dict[str, Any], *, is_from: bool) -> CopyOptions:
 def _encoding(name: str) -> str:
     found = python_encoding(name)
     if found is None:
-        raise _wrong('argument to option "encoding" must be a valid encoding name')
+        raise invalid_option('argument to option "encoding" must be a valid encoding name')
     return found
-
-
-def _wrong(message: str) -> ProgrammingError:
-    return ProgrammingError(message, sqlstate=states.INVALID_PARAMETER_VALUE)
 
 
 def _check_characters(options: CopyOptions) -> None:
@@ -117,19 +113,19 @@ def _check_characters(options: CopyOptions) -> None:
         hint = "Write a tab as E'\\t'." if options.delimiter == "\\t" else None
         raise NotSupportedError("COPY delimiter must be a single one-byte character", hint=hint)
     if options.delimiter in "\r\n":
-        raise _wrong("COPY delimiter cannot be newline or carriage return")
+        raise invalid_option("COPY delimiter cannot be newline or carriage return")
     if "\r" in options.null or "\n" in options.null:
-        raise _wrong("COPY null representation cannot use newline or carriage return")
+        raise invalid_option("COPY null representation cannot use newline or carriage return")
     if not options.is_csv:
         if options.delimiter in _NO_DELIMITER_OF_TEXT:
-            raise _wrong(f'COPY delimiter cannot be "{options.delimiter}"')
+            raise invalid_option(f'COPY delimiter cannot be "{options.delimiter}"')
         return
     for name in ("quote", "escape"):
         value = getattr(options, name)
         if len(value) != 1 or not value.isascii():
             raise NotSupportedError(f"COPY {name} must be a single one-byte character")
     if options.delimiter == options.quote:
-        raise _wrong("COPY delimiter and quote must be different")
+        raise invalid_option("COPY delimiter and quote must be different")
 
 
 def _check_csv_only(given: dict[str, Any], *, csv: bool, is_from: bool) -> None:

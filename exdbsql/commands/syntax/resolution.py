@@ -5,11 +5,10 @@ from dataclasses import replace
 from exdbsql.commands.statement import Control
 from exdbsql.commands.syntax.control import CreateTableAs, LockTables, SetConstraints, Truncate
 from exdbsql.commands.syntax.copy_syntax import Copy
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import invalid_table
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, temporary_name
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import OnCommit
-from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION
 
 WITH_NAMES = (Truncate, LockTables, Copy, CreateTableAs, SetConstraints)
 
@@ -38,8 +37,7 @@ def resolved_statement(statement: Control, names: Names) -> Control:
                     statement, name=name, on_commit=OnCommit.PRESERVE_ROWS if is_temporary_name(name) else None
                 )
             if statement.name != bare_name(statement.parts[-1]):
-                message = "cannot create temporary relation in non-temporary schema"
-                raise ProgrammingError(message, sqlstate=INVALID_TABLE_DEFINITION)
+                raise invalid_table("cannot create temporary relation in non-temporary schema")
             return replace(statement, name=temporary_name(statement.name))
         case SetConstraints() if statement.names:
             return replace(statement, names=tuple(map(names.constraint, statement.parts)))

@@ -9,8 +9,7 @@ from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.runtime.text import substring
 from exdbsql.extensions.bit_strings.types import Bits, check_length
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import invalid_argument, subscript_error
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, SqlType
 from exdbsql.schema.values.conversion import out_of_range
 
@@ -50,15 +49,14 @@ def _position(value: Bits, sought: Bits) -> int:
 
 def _get_bit(value: Bits, index: int) -> int:
     if not 0 <= index < len(value.digits):
-        message = f"bit index {index} out of valid range (0..{len(value.digits) - 1})"
-        raise DataError(message, sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
+        raise subscript_error(f"bit index {index} out of valid range (0..{len(value.digits) - 1})")
     return int(value.digits[index])
 
 
 def _set_bit(value: Bits, index: int, bit: int) -> Bits:
     _get_bit(value, index)
     if bit not in (0, 1):
-        raise DataError("new bit must be 0 or 1", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument("new bit must be 0 or 1")
     return Bits(f"{value.digits[:index]}{bit}{value.digits[index + 1 :]}")
 
 

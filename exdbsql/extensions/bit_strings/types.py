@@ -6,7 +6,7 @@ from struct import Struct
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, value_too_large
 from exdbsql.schema.types.registry import BinaryForm, LengthModifier, Modifiers, TypeDefinition
 from exdbsql.schema.types.value_size import (
     slots_size,
@@ -65,8 +65,7 @@ class Bits(TypedValue):
 def check_length(length: int) -> None:
     """Raises DataError 54000 for more than `MAX_BITS`."""
     if length > MAX_BITS:
-        message = f"bit string length exceeds the maximum allowed ({MAX_BITS})"
-        raise DataError(message, sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED)
+        raise value_too_large(f"bit string length exceeds the maximum allowed ({MAX_BITS})")
 
 
 def _read(text: str) -> Bits:

@@ -8,7 +8,7 @@ from struct import Struct
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, subscript_error
 from exdbsql.schema.types.registry import BinaryForm, Subscripts, TypeDefinition
 from exdbsql.schema.types.sql_types import DOUBLE
 from exdbsql.schema.values.conversion import Conversions, mismatch, unreadable
@@ -95,7 +95,7 @@ def _subscripts(element: str, parts: Callable[[Any], list[Any]], make: Callable[
         if old is None or new is None:
             return old
         if index not in (0, 1):
-            raise DataError("array subscript out of range", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
+            raise subscript_error("array subscript out of range")
         return make(*(new if at == index else one for at, one in enumerate(parts(old))))
 
     return Subscripts(lambda value, index: parts(value)[index] if index in (0, 1) else None, assign, "integer", element)

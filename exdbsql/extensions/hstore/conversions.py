@@ -7,7 +7,7 @@ from typing import Any, Final
 from exdbsql.engine.query.functions.conversions import shape_of
 from exdbsql.extensions.hstore.value import Hstore, required_key
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.errors import ProgrammingError, subscript_error
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.sql_types import BOOLEAN, SqlType
 from exdbsql.schema.values.array import Array
@@ -17,19 +17,15 @@ _NUMBER: Final = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][-+]?[0-9]+
 _TRUTH: Final = {"t": "true", "f": "false"}
 
 
-def _bad_shape(message: str) -> DataError:
-    return DataError(message, sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
-
-
 def of_array(array: Array) -> Hstore:
     """The value of keys and values in turn, or of an array of pairs."""
     sizes, texts = array.dimensions, list(array.flat())
     if len(sizes) > 2:
-        raise _bad_shape("wrong number of array subscripts")
+        raise subscript_error("wrong number of array subscripts")
     if len(sizes) == 2 and sizes[1] != 2:
-        raise _bad_shape("array must have two columns")
+        raise subscript_error("array must have two columns")
     if len(texts) % 2:
-        raise _bad_shape("array must have even number of elements")
+        raise subscript_error("array must have even number of elements")
     return Hstore.of(zip(map(required_key, texts[::2]), texts[1::2], strict=True))
 
 
@@ -39,9 +35,9 @@ def of_arrays(keys: Array | None, values: Array | None) -> Hstore | None:
         return None
     texts = Array.of_scalars((None,) * len(keys)) if values is None else values
     if len(keys.dimensions) > 1 or len(texts.dimensions) > 1:
-        raise _bad_shape("wrong number of array subscripts")
+        raise subscript_error("wrong number of array subscripts")
     if len(keys) != len(texts):
-        raise _bad_shape("arrays must have same bounds")
+        raise subscript_error("arrays must have same bounds")
     return Hstore.of(zip(map(required_key, keys), texts, strict=True))
 
 

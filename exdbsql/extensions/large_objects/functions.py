@@ -7,11 +7,11 @@ from typing import Any, Final
 from exdbsql.engine.query.functions.registry import Module
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.txn.detached_reads import reader_of
-from exdbsql.engine.txn.system.large_objects import LargeObjects, invalid_argument
+from exdbsql.engine.txn.system.large_objects import LargeObjects
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.extensions.large_objects import descriptors
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError
+from exdbsql.schema.errors import NotSupportedError, OperationalError, beyond_range, invalid_argument
 from exdbsql.schema.model.large_objects import MAX_BYTES, LargeObject
 from exdbsql.schema.model.system_tables import LARGE_OBJECT_TABLES
 from exdbsql.schema.types.pseudo_types import VOID
@@ -129,8 +129,7 @@ def _seek(txn: Transaction, number: int, offset: int, whence: int) -> int:
 def _as_integer(name: str, function: Callable[..., int]) -> Callable[..., int]:
     def call(txn: Transaction, number: int, *arguments: int) -> int:
         if (position := function(txn, number, *arguments)) >= 2**31:
-            message = f"{name} result out of range for large-object descriptor {number}"
-            raise DataError(message, sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE)
+            raise beyond_range(f"{name} result out of range for large-object descriptor {number}")
         return position
 
     return call

@@ -9,7 +9,7 @@ from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.extensions.ltree import lquery, ltxtquery
 from exdbsql.extensions.ltree.value import Ltree
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, invalid_argument, subscript_error
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, SqlType, array_of
 from exdbsql.schema.values.array import Array
@@ -22,7 +22,7 @@ _MOST_LCA_ARGUMENTS: Final = 8
 
 def _elements(array: Array) -> Iterator[Any]:
     if len(array.dimensions) > 1:
-        raise DataError("array must be one-dimensional", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
+        raise subscript_error("array must be one-dimensional")
     if None in array:
         raise DataError("array must not contain nulls", sqlstate=sqlstate.NULL_VALUE_NOT_ALLOWED)
     yield from yielding(array)
@@ -30,7 +30,7 @@ def _elements(array: Array) -> Iterator[Any]:
 
 def _subltree(path: Ltree, start: int, end: int) -> Ltree:
     if not 0 <= start < len(path.labels) or end < start:
-        raise DataError("invalid positions", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument("invalid positions")
     return Ltree(path.labels[start:end])
 
 

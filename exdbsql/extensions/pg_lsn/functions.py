@@ -7,8 +7,7 @@ from typing import Final
 from exdbsql.engine.query.functions.registry import Module
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.extensions.pg_lsn.types import NAME, Lsn
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.errors import NotSupportedError, invalid_argument
 from exdbsql.schema.types.sql_types import NUMERIC, SqlType
 
 LSN: Final = SqlType(NAME)
@@ -19,7 +18,7 @@ def _moved(start: Lsn, distance: Decimal, sign: int = 1) -> Lsn:
         raise NotSupportedError(f"cannot convert {distance} to pg_lsn")
     position = start.position + sign * Fraction(distance) + Fraction(1, 2)
     if not 0 < position < 2**64:
-        raise DataError("pg_lsn out of range", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument("pg_lsn out of range")
     return Lsn(int(position))
 
 

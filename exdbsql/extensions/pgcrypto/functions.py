@@ -9,8 +9,7 @@ from exdbsql.engine.query.functions.registry import Module
 from exdbsql.engine.query.functions.repeatable import repeatable
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.extensions.pgcrypto.passwords import crypt, gen_salt
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, OperationalError
+from exdbsql.schema.errors import OperationalError, invalid_argument
 from exdbsql.schema.types.sql_types import BYTEA, INTEGER, TEXT
 from exdbsql.schema.values.conversion import shortened
 
@@ -30,7 +29,7 @@ def _algorithm(name: str) -> str:
     if name.lower() not in _ALGORITHMS:
         message = f'Cannot use "{shortened(name)}": No such hash algorithm'
         hint = f"The algorithms are {', '.join(_ALGORITHMS)}."
-        raise DataError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE, hint=hint)
+        raise invalid_argument(message, hint=hint)
     return _ALGORITHMS[name.lower()]
 
 

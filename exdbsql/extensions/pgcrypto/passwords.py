@@ -7,7 +7,7 @@ from typing import Final
 import bcrypt
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError
+from exdbsql.schema.errors import NotSupportedError, OperationalError, invalid_argument
 from exdbsql.schema.threads.preemption import blocking
 
 MAX_COST: Final = 16
@@ -21,10 +21,6 @@ _SALT: Final = re.compile(r"\$2a\$([0-9]{2})\$[./A-Za-z0-9]{22}")
 _OTHER_SALTS: Final = {"$1$": "md5", "_": "xdes", "$2x$": "$2x$", "$2b$": "$2b$", "$2y$": "$2y$"}
 
 
-def _invalid(message: str) -> DataError:
-    return DataError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
-
-
 def _unsupported(kind: str) -> NotSupportedError:
     return NotSupportedError(
         f'the salt type "{kind}" is not supported', hint="Use gen_salt('bf'), whose salts start with $2a$."
@@ -36,9 +32,9 @@ def gen_salt(kind: str, cost: int = 0) -> str:
     if kind.lower() in ("des", "xdes", "md5"):
         raise _unsupported(kind.lower())
     if kind.lower() != "bf":
-        raise _invalid("gen_salt: Unknown salt algorithm")
+        raise invalid_argument("gen_salt: Unknown salt algorithm")
     if cost and cost not in _COSTS:
-        raise _invalid("gen_salt: Incorrect number of rounds")
+        raise invalid_argument("gen_salt: Incorrect number of rounds")
     return bcrypt.gensalt(cost or _DEFAULT_COST, b"2a").decode()
 
 
@@ -48,7 +44,7 @@ def crypt(password: str, salt: str) -> str:
         raise _unsupported(next((kind for start, kind in _OTHER_SALTS.items() if salt.startswith(start)), "des"))
     found = _SALT.match(salt)
     if found is None or int(found[1]) not in _COSTS:
-        raise _invalid("invalid salt")
+        raise invalid_argument("invalid salt")
     if int(found[1]) > MAX_COST:
         message = f"bcrypt cost {found[1]} exceeds the maximum of {MAX_COST}"
         raise OperationalError(message, sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED)

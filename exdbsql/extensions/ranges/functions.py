@@ -45,7 +45,7 @@ _SETS: Final = (("sets", values),)
 
 def _construct(kind: type[Range], lower: Any, upper: Any, bounds: str | None) -> Range:
     if bounds is None:
-        raise DataError("range constructor flags argument must not be null", sqlstate=sqlstate.DATA_EXCEPTION)
+        raise DataError("range constructor flags argument must not be null")
     if bounds not in _BOUNDS:
         hint = 'Valid values are "[]", "[)", "(]", and "()".'
         raise ProgrammingError("invalid range bound flags", sqlstate=sqlstate.SYNTAX_ERROR, hint=hint)

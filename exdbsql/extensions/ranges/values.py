@@ -128,8 +128,7 @@ class Range(Extent):
             if includes_upper and upper is not None:
                 end = cls._after(upper)
         elif lower > upper:
-            message = "range lower bound must be less than or equal to range upper bound"
-            raise DataError(message, sqlstate=sqlstate.DATA_EXCEPTION)
+            raise DataError("range lower bound must be less than or equal to range upper bound")
         return cls(start, end)
 
     @classmethod
@@ -250,7 +249,7 @@ def merged(left: Range, right: Range) -> Range:
 def union(left: Range, right: Range) -> Range:
     """``+``. Raises DataError 22000 if there is a gap."""
     if (left.end < right.start or right.end < left.start) and not (left.empty or right.empty):
-        raise DataError("result of range union would not be contiguous", sqlstate=sqlstate.DATA_EXCEPTION)
+        raise DataError("result of range union would not be contiguous")
     return merged(left, right)
 
 
@@ -264,7 +263,7 @@ def difference(left: Range, right: Range) -> Range:
     if right.end <= left.start or left.end <= right.start:
         return left
     if left.start < right.start and right.end < left.end:
-        raise DataError("result of range difference would not be contiguous", sqlstate=sqlstate.DATA_EXCEPTION)
+        raise DataError("result of range difference would not be contiguous")
     return type(left)(left.start, right.start) if left.start < right.start else type(left)(right.end, left.end)
 
 

@@ -5,7 +5,7 @@ from typing import Any, Final, NamedTuple
 from exdbsql.extensions.system_functions.queries import Rows, query_rows, query_value
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.declarations import CATALOGS
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_option
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.types.sql_types import INTEGER, OID, TEXT
 from exdbsql.schema.values.array import Array
@@ -175,7 +175,7 @@ def pg_get_object_address(transaction: Any, kind: str, object_names: Array, obje
     """The catalog, OID and column number of an object."""
     names, args = tuple(object_names.flat()), tuple(object_args.flat())
     if not names or None in names + args:
-        raise ProgrammingError("names must not be empty or null", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_option("names must not be empty or null")
     if (how := _KINDS.get("table" if kind == "table column" else kind)) is None:
         raise NotSupportedError(f'the object type "{kind}" is not supported')
     sql, *values = _search(kind, how, names, args)

@@ -5,7 +5,7 @@ from typing import Any
 from exdbsql.extensions.system_functions import UNGRANTED
 from exdbsql.extensions.system_functions.queries import query_value
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.errors import ProgrammingError, invalid_argument
 from exdbsql.schema.model.access import PUBLIC
 from exdbsql.schema.types.sql_types import OID, TEXT
 
@@ -27,7 +27,7 @@ def has_privilege(function: str, transaction: Any, *arguments: Any) -> bool | No
     role_id = None if role == PUBLIC else object_oid(transaction, "role", "pg_roles", "rolname", role)
     for text in map(str.strip, privileges.split(",")):
         if text.upper().removesuffix(" WITH GRANT OPTION") not in known:
-            raise DataError(f'unrecognized privilege type: "{text}"', sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+            raise invalid_argument(f'unrecognized privilege type: "{text}"')
     if catalog and object_oid(transaction, kind, catalog, column, target) is None:
         return None
     return bool(query_value("SELECT rolsuper FROM pg_catalog.pg_roles WHERE oid = $1", [OID], transaction, role_id))

@@ -14,7 +14,7 @@ from exdbsql.extensions.text_search.characters import lower
 from exdbsql.extensions.text_search.parser import Token
 from exdbsql.extensions.text_search.stemmers import LANGUAGES, stemmer
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DatabaseError, DataError, ProgrammingError
+from exdbsql.schema.errors import DatabaseError, ProgrammingError, invalid_argument
 from exdbsql.schema.extensions.manifests import manifests
 from exdbsql.schema.lexer.identifiers import fold
 from exdbsql.schema.memory.caches import text_cache
@@ -149,4 +149,4 @@ def qualified_name(name: str) -> str:
         return f"pg_catalog.{Configuration.find(name)}"
     except DatabaseError:
         message = f'invalid value for parameter "default_text_search_config": "{shortened(name)}"'
-        raise DataError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE) from None
+        raise invalid_argument(message) from None

@@ -13,7 +13,7 @@ from exdbsql.extensions.text_search.tsvector import (
     checked_lexeme,
 )
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, invalid_argument
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.array import Array
 
@@ -22,7 +22,7 @@ def _weight(label: str | None) -> int:
     if label is None:
         raise DataError("weight array may not contain nulls", sqlstate=sqlstate.NULL_VALUE_NOT_ALLOWED)
     if not label or (weight := WEIGHTS.find(label[0].upper())) < 0:
-        raise DataError(f'unrecognized weight: "{label[:1]}"', sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument(f'unrecognized weight: "{label[:1]}"')
     return weight
 
 

@@ -17,7 +17,7 @@ from exdbsql.extensions.text_search.parser import Token, tokens
 from exdbsql.extensions.text_search.tsquery import TsQuery
 from exdbsql.extensions.text_search.tsvector import MAX_POSITION
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.errors import ProgrammingError, invalid_argument
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.types.sql_types import INTEGER
@@ -50,10 +50,6 @@ class _Options:
     delimiter: str
 
 
-def _invalid(message: str) -> DataError:
-    return DataError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
-
-
 def _pairs(text: str) -> Iterator[tuple[str, str]]:
     at = 0
     while at < len(text):
@@ -73,7 +69,7 @@ def _options(text: str) -> _Options:
     values: dict[str, Any] = dict(_DEFAULTS)
     for name, value in list(_pairs(text)):
         if (default := _DEFAULTS.get(key := name.lower())) is None:
-            raise _invalid(f'unrecognized headline parameter: "{shortened(name)}"')
+            raise invalid_argument(f'unrecognized headline parameter: "{shortened(name)}"')
         if isinstance(default, bool):
             values[key] = value.lower() in ("1", "on", "true", "t", "y", "yes")
         else:
@@ -86,7 +82,7 @@ def _options(text: str) -> _Options:
         (options.max_fragments < 0, "MaxFragments should be >= 0"),
     ):
         if is_wrong and not options.highlight_all:
-            raise _invalid(message)
+            raise invalid_argument(message)
     return options
 
 

@@ -10,8 +10,7 @@ from exdbsql.extensions.text_search.documents import texts_to_tsvector
 from exdbsql.extensions.text_search.headline import headline
 from exdbsql.extensions.text_search.tsquery import TsQuery
 from exdbsql.extensions.text_search.tsvector import TsVector
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import invalid_argument
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.json_text import check_text, write
 from exdbsql.schema.values.jsonb import Jsonb
@@ -31,10 +30,8 @@ def _tokens(document: Jsonb | str) -> Iterator[tuple[str | None, str]]:
 def _kinds(selection: Jsonb) -> frozenset[str]:
     names = selection.root if isinstance(selection.root, list) else [selection.root]
     if not all(isinstance(name, str) and name.lower() in (*_KINDS, "all") for name in names):
-        raise DataError(
-            "wrong flag in flag array",
-            sqlstate=sqlstate.INVALID_PARAMETER_VALUE,
-            hint='Possible values are: "string", "numeric", "boolean", "key", and "all".',
+        raise invalid_argument(
+            "wrong flag in flag array", hint='Possible values are: "string", "numeric", "boolean", "key", and "all".'
         )
     kinds = frozenset(map(str.lower, names))
     return _KINDS if "all" in kinds else kinds

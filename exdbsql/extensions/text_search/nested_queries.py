@@ -7,8 +7,7 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.extensions.text_search.rewriting import normalized, rewrite
 from exdbsql.extensions.text_search.tsquery import TsQuery
 from exdbsql.extensions.text_search.tsvector import WEIGHT_SHIFT, WEIGHTS
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import invalid_argument
 from exdbsql.schema.threads.preemption import yielding
 
 if TYPE_CHECKING:
@@ -25,7 +24,7 @@ def _rows(txn: "Transaction", sql: str, types: list[str], expectation: str) -> l
         statement = host.prepare(sql, Parameters(()), read_only=True, is_dynamic=True)
         found = statement.run(txn, ())
         if isinstance(found, int) or [kind.name for _, kind in statement.columns or ()] != types:
-            raise DataError(expectation, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+            raise invalid_argument(expectation)
         rows.extend(row for row in found if None not in row)
 
     host.in_series(txn, run)

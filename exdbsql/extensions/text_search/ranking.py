@@ -13,7 +13,7 @@ from exdbsql.extensions.text_search.matching import Program
 from exdbsql.extensions.text_search.tsquery import AND, PHRASE, Operator, TsQuery
 from exdbsql.extensions.text_search.tsvector import MAX_POSITION, WEIGHT_SHIFT, TsVector
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, invalid_argument, subscript_error
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.array import Array
 
@@ -39,14 +39,14 @@ _FAR: Final = _real(1e-30)
 def checked_weights(given: Array) -> Weights:
     """The weights of D, C, B and A. A negative one stands for the default."""
     if len(given.dimensions) != 1:
-        raise DataError("array of weight must be one-dimensional", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
+        raise subscript_error("array of weight must be one-dimensional")
     if len(given) < 4:
-        raise DataError("array of weight is too short", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
+        raise subscript_error("array of weight is too short")
     if None in given.elements:
         raise DataError("array of weight must not contain nulls", sqlstate=sqlstate.NULL_VALUE_NOT_ALLOWED)
     weights = tuple(w if w >= 0 else default for w, default in zip(given.elements, DEFAULT_WEIGHTS, strict=False))
     if max(weights) > 1:
-        raise DataError("weight out of range", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument("weight out of range")
     return weights
 
 

@@ -9,7 +9,7 @@ from exdbsql.engine.txn.routine_host import TriggerCall, TriggerFunction
 from exdbsql.extensions.text_search.configurations import Configuration
 from exdbsql.extensions.text_search.documents import texts_to_tsvector
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, OperationalError, ProgrammingError
+from exdbsql.schema.errors import DataError, OperationalError, ProgrammingError, invalid_argument
 from exdbsql.schema.types.sql_types import NAME
 
 _PROTOCOL_VIOLATED: Final = "39P01"
@@ -26,8 +26,7 @@ def _position(call: TriggerCall, name: str, type_name: str) -> int:
 
 def _named_configuration(name: str) -> Configuration:
     if "." not in name:
-        message = f'text search configuration name "{name}" must be schema-qualified'
-        raise DataError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument(f'text search configuration name "{name}" must be schema-qualified')
     return Configuration.find(name)
 
 

@@ -8,9 +8,8 @@ import zlib
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from exdbsql.extensions.text_search.tsvector import MAX_BYTES, WEIGHTS, TsVector, checked_lexeme, quoted, too_large
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.extensions.text_search.tsvector import MAX_BYTES, WEIGHTS, TsVector, checked_lexeme, quoted
+from exdbsql.schema.errors import invalid_argument, value_too_large
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.typed_value import OrderedByKey
 
@@ -72,9 +71,8 @@ PHRASE: Final = 4
 def followed_by(distance: int) -> Operator:
     """The phrase operator. Raises DataError 22023 if the distance is out of range."""
     if not 0 <= distance <= MAX_DISTANCE:
-        raise DataError(
-            f"distance in phrase operator must be an integer value between zero and {MAX_DISTANCE} inclusive",
-            sqlstate=sqlstate.INVALID_PARAMETER_VALUE,
+        raise invalid_argument(
+            f"distance in phrase operator must be an integer value between zero and {MAX_DISTANCE} inclusive"
         )
     return Operator(PHRASE, distance)
 
@@ -115,7 +113,7 @@ class TsQuery(OrderedByKey):
         self.nodes = tuple(nodes)
         self.matcher: Callable[[TsVector], bool] | None = None
         if len(self.nodes) > MAX_NODES or self._lexeme_bytes() > MAX_BYTES:
-            raise too_large(f"tsquery is too large (max {MAX_NODES} nodes and {MAX_BYTES} bytes)")
+            raise value_too_large(f"tsquery is too large (max {MAX_NODES} nodes and {MAX_BYTES} bytes)")
 
     @classmethod
     def from_bytes(cls, data: bytes, encoding: str = "utf-8") -> "TsQuery":

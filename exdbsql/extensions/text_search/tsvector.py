@@ -13,7 +13,7 @@ from operator import add
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.errors import DataError, ProgrammingError, value_too_large
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.typed_value import OrderedByKey
@@ -44,17 +44,12 @@ def syntax_error(type_name: str, text: str) -> ProgrammingError:
     return ProgrammingError(f'syntax error in {type_name}: "{shortened(text)}"', sqlstate=sqlstate.SYNTAX_ERROR)
 
 
-def too_large(message: str) -> DataError:
-    """The error for a value beyond a size limit."""
-    return DataError(message, sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED)
-
-
 def checked_lexeme(lexeme: str) -> str:
     """Return the lexeme. Raises DataError if it is too long or is not valid text."""
     if _NOT_TEXT.search(lexeme):
         raise DataError("a lexeme cannot contain U+0000 or a surrogate", sqlstate=sqlstate.CHARACTER_NOT_IN_REPERTOIRE)
     if (size := len(lexeme.encode())) > MAX_LEXEME_BYTES:
-        raise too_large(f"word is too long ({size} bytes, max {MAX_LEXEME_BYTES} bytes)")
+        raise value_too_large(f"word is too long ({size} bytes, max {MAX_LEXEME_BYTES} bytes)")
     return lexeme
 
 
@@ -109,7 +104,7 @@ class TsVector(OrderedByKey):
         lexemes = sorted(entries)
         made = cls("\0".join(["", *lexemes, ""]), "\0".join([entries[lexeme] for lexeme in yielding(lexemes)]))
         if len(made.words) + len(made.places) > MAX_BYTES // 4 and (size := made._data_bytes()) > MAX_BYTES:
-            raise too_large(f"string is too long for tsvector ({size} bytes, max {MAX_BYTES} bytes)")
+            raise value_too_large(f"string is too long for tsvector ({size} bytes, max {MAX_BYTES} bytes)")
         return made
 
     @classmethod

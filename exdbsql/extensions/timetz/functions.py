@@ -9,8 +9,7 @@ from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.library.datetime_values import interval_part, overlaps
 from exdbsql.engine.query.runtime.datetimes import unit_name
 from exdbsql.extensions.timetz.types import NAME, SECOND, TimeTz
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.errors import DataError, NotSupportedError, invalid_argument
 from exdbsql.schema.types.sql_types import BOOLEAN, DATE, DOUBLE, INTERVAL, NUMERIC, TEXT, TIME, TIMESTAMPTZ, SqlType
 from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.interval import MICROSECONDS_PER_DAY, Interval
@@ -44,8 +43,7 @@ def _at_zone(name: str, value: TimeTz) -> TimeTz:
 
 def _at_offset(offset: Interval, value: TimeTz) -> TimeTz:
     if offset.months or offset.days:
-        message = f'interval time zone "{offset}" must not include months or days'
-        raise DataError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        raise invalid_argument(f'interval time zone "{offset}" must not include months or days')
     return _at_seconds_east(int(offset.microseconds / SECOND), value)
 
 
@@ -62,8 +60,7 @@ def _extract(field: str, value: TimeTz) -> Decimal:
     try:
         interval_part(unit, Interval())
     except DataError:
-        message = f'unit "{unit}" not recognized for type {NAME}'
-        raise DataError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE) from None
+        raise invalid_argument(f'unit "{unit}" not recognized for type {NAME}') from None
     except NotSupportedError:
         pass
     raise NotSupportedError(f'unit "{unit}" not supported for type {NAME}')

@@ -12,8 +12,8 @@ from operator import add, mul, sub
 from typing import Any, Final, TypeVar
 
 from exdbsql.extensions.vector.acceleration import numpy
-from exdbsql.extensions.vector.values import AnyVector, Dense, SparseVector, beyond_range, invalid, reals
-from exdbsql.schema.errors import DataError
+from exdbsql.extensions.vector.values import AnyVector, Dense, SparseVector, reals
+from exdbsql.schema.errors import DataError, beyond_range
 from exdbsql.schema.threads.preemption import give_way, preempted
 
 D = TypeVar("D", bound=Dense)
@@ -43,7 +43,7 @@ def _real_total(terms: Any) -> float:
 
 def _check_same(a: AnyVector, b: AnyVector) -> None:
     if a.dimensions != b.dimensions:
-        raise invalid(f"different {a.NAME} dimensions {a.dimensions} and {b.dimensions}")
+        raise DataError(f"different {a.NAME} dimensions {a.dimensions} and {b.dimensions}")
 
 
 def _aligned(a: AnyVector, b: AnyVector) -> tuple[Any, Any]:

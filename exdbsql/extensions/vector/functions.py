@@ -12,7 +12,8 @@ from exdbsql.extensions.bit_strings.types import Bits
 from exdbsql.extensions.vector import arithmetic, matrices
 from exdbsql.extensions.vector.search import NearestNeighbors
 from exdbsql.extensions.vector.types import converted, from_array
-from exdbsql.extensions.vector.values import AnyVector, Dense, HalfVector, SparseVector, Vector, invalid
+from exdbsql.extensions.vector.values import AnyVector, Dense, HalfVector, SparseVector, Vector
+from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.sql_types import BOOLEAN, BYTEA, DOUBLE, INTEGER, NUMERIC, REAL, SqlType, array_of
 from exdbsql.schema.values.array import Array
 
@@ -24,7 +25,7 @@ _COMPARISONS: Final = {"lt": "<", "le": "<=", "eq": "==", "ne": "!=", "ge": ">="
 
 def _numbers(a: Bits, b: Bits) -> tuple[int, int]:
     if len(a.digits) != len(b.digits):
-        raise invalid(f"different bit lengths {len(a.digits)} and {len(b.digits)}")
+        raise DataError(f"different bit lengths {len(a.digits)} and {len(b.digits)}")
     return a.number, b.number
 
 

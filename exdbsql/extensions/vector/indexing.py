@@ -6,9 +6,7 @@ from functools import partial
 from typing import Final
 
 from exdbsql.engine.mvcc.indexing.operator_classes import OperatorClass
-from exdbsql.extensions.vector.values import too_large
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import invalid_argument, value_too_large
 from exdbsql.schema.types.sql_types import SqlType
 
 _OPTIONS: Final = {
@@ -19,32 +17,28 @@ _MOST_DIMENSIONS: Final = {"vector": 2000, "halfvec": 4000, "bit": 64_000}
 _NUMBER: Final = re.compile(r"\s*[-+]?\d{1,9}(\.\d*)?\s*", re.ASCII)
 
 
-def _refused(message: str, detail: str | None = None) -> DataError:
-    return DataError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE, detail=detail)
-
-
 def _option(method: str, name: str, text: str) -> int:
     allowed = _OPTIONS[method].get(name)
     if allowed is None:
-        raise _refused(f'unrecognized parameter "{name}"')
+        raise invalid_argument(f'unrecognized parameter "{name}"')
     if not _NUMBER.fullmatch(text):
-        raise _refused(f'invalid value for integer option "{name}": {text}')
+        raise invalid_argument(f'invalid value for integer option "{name}": {text}')
     if (number := round(float(text))) not in allowed:
         detail = f'Valid values are between "{allowed[0]}" and "{allowed[-1]}".'
-        raise _refused(f'value {text} out of bounds for option "{name}"', detail)
+        raise invalid_argument(f'value {text} out of bounds for option "{name}"', detail=detail)
     return number
 
 
 def _check(method: str, metric: str, kind: SqlType, options: Mapping[str, str]) -> None:
     numbers = {name: _option(method, name, text) for name, text in options.items()}
     if kind.length is None:
-        raise _refused("column does not have dimensions")
+        raise invalid_argument("column does not have dimensions")
     if kind.length > (most := _MOST_DIMENSIONS.get(kind.name, kind.length)):
-        raise too_large(f"column cannot have more than {most} dimensions for {method} index")
+        raise value_too_large(f"column cannot have more than {most} dimensions for {method} index")
     if numbers.get("ef_construction", 64) < 2 * numbers.get("m", 16):
-        raise _refused("ef_construction must be greater than or equal to 2 * m")
+        raise invalid_argument("ef_construction must be greater than or equal to 2 * m")
     if method == "ivfflat" and metric in ("ip", "cosine") and kind.length == 1:
-        raise _refused("dimensions must be greater than one for this opclass")
+        raise invalid_argument("dimensions must be greater than one for this opclass")
 
 
 _METRICS: Final = {

@@ -15,13 +15,11 @@ from exdbsql.extensions.vector.values import (
     HalfVector,
     SparseVector,
     Vector,
-    beyond_range,
     doubles,
-    invalid,
     reals,
 )
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, beyond_range
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.registry import ArrowForm, BinaryForm, LengthModifier, Modifiers, TypeDefinition
 from exdbsql.schema.types.value_size import (
@@ -99,7 +97,7 @@ def from_array(kind: type[V], elements: Sequence[Any]) -> V:
     """The vector of an array of numbers."""
     classes = set(map(type, elements))
     if classes & {Array, list, tuple}:
-        raise invalid("array must be 1-D")
+        raise DataError("array must be 1-D")
     if type(None) in classes:
         raise DataError("array must not contain nulls", sqlstate=sqlstate.NULL_VALUE_NOT_ALLOWED)
     if classes == {float}:
@@ -134,7 +132,7 @@ def _conversions(kind: type[AnyVector], t: Modifiers) -> Conversions:
 
     def fitted(value: AnyVector) -> AnyVector:
         if length is not None and value.dimensions != length:
-            raise invalid(f"expected {length} dimensions, not {value.dimensions}")
+            raise DataError(f"expected {length} dimensions, not {value.dimensions}")
         return value
 
     def parse(text: str) -> AnyVector:

@@ -12,8 +12,7 @@ from math import isfinite, isinf, isnan
 from operator import ne
 from typing import Any, ClassVar, Final, Self
 
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, beyond_range, value_too_large
 from exdbsql.schema.values.float_digits import double_for_real
 from exdbsql.schema.values.numbers import format_real
 from exdbsql.schema.values.typed_value import TypedValue
@@ -24,21 +23,6 @@ MAX_ELEMENTS: Final = 16_000
 _SMALLEST_NORMAL: Final = 2.0**-126
 _HALFWAY: Final = frozenset(range(2**28, 2**32, 2**29))
 """The low 32 bits of the doubles that lie halfway between two normal reals."""
-
-
-def invalid(message: str) -> DataError:
-    """An error with the SQLSTATE that pgvector has for most of its checks."""
-    return DataError(message, sqlstate=sqlstate.DATA_EXCEPTION)
-
-
-def beyond_range(message: str) -> DataError:
-    """The error for a number that does not fit the element type."""
-    return DataError(message, sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE)
-
-
-def too_large(message: str) -> DataError:
-    """The error for too many elements."""
-    return DataError(message, sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED)
 
 
 def reals(numbers: Iterable[float]) -> list[float]:
@@ -95,16 +79,16 @@ class AnyVector(TypedValue):
     def check_dimensions(cls, dimensions: int) -> None:
         """Raise unless a value of this type can have so many dimensions."""
         if dimensions < 1:
-            raise invalid(f"{cls.NAME} must have at least 1 dimension")
+            raise DataError(f"{cls.NAME} must have at least 1 dimension")
         if dimensions > cls.MAX_DIMENSIONS:
-            raise too_large(f"{cls.NAME} cannot have more than {cls.MAX_DIMENSIONS} dimensions")
+            raise value_too_large(f"{cls.NAME} cannot have more than {cls.MAX_DIMENSIONS} dimensions")
 
     @classmethod
     def check_finite(cls, numbers: Iterable[float]) -> None:
         """Raise for NaN and infinity."""
         for number in numbers:
             if isnan(number) or isinf(number):
-                raise invalid(f"{'NaN' if isnan(number) else 'infinite value'} not allowed in {cls.NAME}")
+                raise DataError(f"{'NaN' if isnan(number) else 'infinite value'} not allowed in {cls.NAME}")
 
     @classmethod
     def packed(cls, numbers: Sequence[float]) -> bytes:
@@ -166,7 +150,7 @@ class Dense(AnyVector):
         dimensions, unused = struct.unpack_from(">hh", data)
         cls.check_dimensions(dimensions)
         if unused:
-            raise invalid(f"expected unused to be 0, not {unused}")
+            raise DataError(f"expected unused to be 0, not {unused}")
         if len(data) != 4 + dimensions * cls.WIDTH:
             raise ValueError(f"wrong length of a {cls.NAME}")
         value = cls(dimensions, bytes(data[4:]))
@@ -231,11 +215,11 @@ class SparseVector(AnyVector):
         """The vector with `numbers` at the ascending `indices`. Zeros are left out."""
         cls.check_dimensions(dimensions)
         if indices and (min(indices) < 0 or max(indices) >= dimensions):
-            raise invalid("sparsevec index out of bounds")
+            raise DataError("sparsevec index out of bounds")
         for before, after in pairwise(indices):
             if before >= after:
                 rule = "not contain duplicates" if before == after else "be in ascending order"
-                raise invalid(f"sparsevec indices must {rule}")
+                raise DataError(f"sparsevec indices must {rule}")
         rounded = reals(numbers)
         kept = list(compress(indices, rounded))
         cls.check_count(len(kept))
@@ -245,7 +229,7 @@ class SparseVector(AnyVector):
     def check_count(count: int) -> None:
         """Raise if there are too many nonzero elements."""
         if count > MAX_ELEMENTS:
-            raise too_large(f"sparsevec cannot have more than {MAX_ELEMENTS} non-zero elements")
+            raise value_too_large(f"sparsevec cannot have more than {MAX_ELEMENTS} non-zero elements")
 
     @classmethod
     def from_bytes(cls, data: bytes) -> Self:
@@ -254,14 +238,14 @@ class SparseVector(AnyVector):
         cls.check_dimensions(dimensions)
         cls.check_count(count)
         if count < 0:
-            raise invalid("sparsevec cannot have negative number of elements")
+            raise DataError("sparsevec cannot have negative number of elements")
         if count > dimensions:
-            raise too_large("sparsevec cannot have more elements than dimensions")
+            raise value_too_large("sparsevec cannot have more elements than dimensions")
         if unused:
-            raise invalid(f"expected unused to be 0, not {unused}")
+            raise DataError(f"expected unused to be 0, not {unused}")
         parts = struct.unpack(f">12x{count}i{count}f", data)
         if not all(parts[count:]):
-            raise invalid("binary representation of sparsevec cannot contain zero values")
+            raise DataError("binary representation of sparsevec cannot contain zero values")
         return cls.of_entries(dimensions, parts[:count], parts[count:])
 
     def to_bytes(self) -> bytes:

@@ -9,7 +9,7 @@ from typing import Any, Final
 from exdbsql.common.interface import FAILED, OPEN
 from exdbsql.monitoring.query_text import HIDDEN, normalize, without_secrets
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import DataError, Error, OperationalError
+from exdbsql.schema.errors import Error, OperationalError, beyond_range
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.threads.preemption import blocking, give_way
 from exdbsql.session.session import Session, SessionRegistry
@@ -154,7 +154,7 @@ class Activity:
     def terminate(self, pid: int, timeout_ms: int = 0) -> bool:
         """End a session. Return whether it exists and, with a timeout, whether it has ended in that time."""
         if timeout_ms < 0:
-            raise DataError('"timeout" must not be negative', sqlstate="22003")
+            raise beyond_range('"timeout" must not be negative')
         other = self._target(pid, "end a session")
         if other is None:
             return False

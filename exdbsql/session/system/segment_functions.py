@@ -19,7 +19,7 @@ from exdbsql.engine.replication.shipments import form_of
 from exdbsql.engine.txn.constraints import key_text
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.distribution.knowledge import Knowledge
-from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError, invalid_argument
 from exdbsql.schema.model.expressions import check_expression
 from exdbsql.schema.model.row_security import require_unrestricted
 from exdbsql.schema.model.search_path import Names
@@ -99,7 +99,7 @@ class SegmentFunctions:
     def samples(self, table: str, step: int) -> Iterator[dict[str, object]]:
         """``exdb_segment_samples()``: every `step`th key."""
         if step < 1:
-            raise DataError("the step must be positive", sqlstate=states.INVALID_PARAMETER_VALUE)
+            raise invalid_argument("the step must be positive")
         for key in self._ranges(self._store(table)).sample_keys(step):
             yield {"key": codec.pack(key)}
 

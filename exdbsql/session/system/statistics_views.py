@@ -13,8 +13,7 @@ from exdbsql.engine.mvcc.tables.row_counts import RowCounts
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.status import database_status, may_read_statements
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import invalid_argument
 from exdbsql.schema.lexer.stored_names import split_name, without_prefixes
 from exdbsql.session.session import Session, SessionRegistry
 from exdbsql.session.system.conflict_view import conflict_rows, quarantine_rows
@@ -188,7 +187,7 @@ class StatisticsViews:
         """``pg_stat_reset_shared``."""
         self._session.require_superuser("reset statistics")
         if target not in self._statistics.shared_reset_at:
-            raise DataError(f'unrecognized reset target: "{target}"', sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+            raise invalid_argument(f'unrecognized reset target: "{target}"')
         self._statistics.shared_reset_at[target] = time()
         if target == "wal":
             self._log_counters().reset_writes()

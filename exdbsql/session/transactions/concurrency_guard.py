@@ -181,7 +181,7 @@ def as_error(problem: BaseException) -> Error:
         case MemoryError():
             return OperationalError("out of memory", sqlstate=states.OUT_OF_MEMORY)
         case ImportError():
-            return OperationalError(str(problem), sqlstate="58000")
+            return OperationalError(str(problem))
         case RecursionError():
             return OperationalError("the statement is nested too deeply", sqlstate=states.STATEMENT_TOO_COMPLEX)
     return InternalError(f"internal error: {type(problem).__name__}: {problem}")

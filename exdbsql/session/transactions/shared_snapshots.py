@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.shared_snapshots import ExportedSnapshot, export_snapshot, import_snapshot
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError
+from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError, invalid_argument
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, SERIALIZABLE
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 
@@ -79,8 +79,7 @@ class SessionSnapshots:
 
 
 def _unknown(identifier: str) -> DataError:
-    return DataError(
+    return invalid_argument(
         f'invalid snapshot identifier: "{identifier}"',
-        sqlstate=states.INVALID_PARAMETER_VALUE,
         hint="The exporting transaction must still be open, and on the same node.",
     )

@@ -2,7 +2,7 @@
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.partitions.keys import require_outside_key
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_table
 from exdbsql.schema.lexer.stored_names import sibling_name
 from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model.dictionary import Dictionary
@@ -21,20 +21,20 @@ def check_on_partition(parent: Table, table: Table, action: actions.AlterAction)
         case actions.AddColumn():
             raise ProgrammingError("cannot add column to a partition", sqlstate=sqlstate.WRONG_OBJECT_TYPE)
         case actions.DropColumn(name) if table.has_column(name):
-            raise _invalid(f'cannot drop inherited column "{name}"')
+            raise invalid_table(f'cannot drop inherited column "{name}"')
         case actions.RenameColumn(name) if table.has_column(name):
-            raise _invalid(f'cannot rename inherited column "{name}"')
+            raise invalid_table(f'cannot rename inherited column "{name}"')
         case actions.SetType(name) | actions.SetExpression(name) if table.has_column(name):
-            raise _invalid(f'cannot alter inherited column "{name}"')
+            raise invalid_table(f'cannot alter inherited column "{name}"')
         case actions.DropExpression(name) if table.has_column(name):
-            raise _invalid("cannot drop generation expression from inherited column")
+            raise invalid_table("cannot drop generation expression from inherited column")
         case actions.SetNotNull(name, False) if parent.has_column(name) and parent.column(name).not_null:
-            raise _invalid(f'column "{name}" is marked NOT NULL in parent table')
+            raise invalid_table(f'column "{name}" is marked NOT NULL in parent table')
         case actions.RenameConstraint(name) if check_named(parent, name):
-            raise _invalid(f'cannot rename inherited constraint "{name}"')
+            raise invalid_table(f'cannot rename inherited constraint "{name}"')
         case actions.DropConstraint(name) if name in table.constraint_names:
             if check_named(parent, name) or original_of(table, name) or original_of(table, name, "foreign key"):
-                raise _invalid(f'cannot drop inherited constraint "{name}" of relation "{table.name}"')
+                raise invalid_table(f'cannot drop inherited constraint "{name}" of relation "{table.name}"')
         case actions.AlterConstraint(name) if original := original_of(table, name, "foreign key"):
             raise ProgrammingError(
                 f'cannot alter constraint "{name}" on relation "{table.name}"',
@@ -53,9 +53,9 @@ def check_on_partitioned(dictionary: Dictionary, table: Table, action: actions.A
         case actions.UseIndex():
             raise NotSupportedError("ALTER TABLE / ADD CONSTRAINT USING INDEX is not supported on partitioned tables")
         case actions.AddColumn(column) if column.identity and partitions_of(dictionary, table):
-            raise _invalid("cannot recursively add identity column to table that has child tables")
+            raise invalid_table("cannot recursively add identity column to table that has child tables")
         case actions.AddConstraint(no_inherit=True):
-            raise _invalid(f'cannot add NO INHERIT constraint to partitioned table "{table.name}"')
+            raise invalid_table(f'cannot add NO INHERIT constraint to partitioned table "{table.name}"')
         case actions.AddConstraint(ForeignKey() as key) if only or not key.is_valid:
             what = "use ONLY for" if only else "add NOT VALID"
             message = (
@@ -64,7 +64,7 @@ def check_on_partitioned(dictionary: Dictionary, table: Table, action: actions.A
             raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)
     for partition in partitions_of(dictionary, table) if only else ():
         if problem := _problem_of_only(table, partition, action):
-            raise _invalid(problem, hint="Do not specify the ONLY keyword.")
+            raise invalid_table(problem, hint="Do not specify the ONLY keyword.")
 
 
 def _problem_of_only(table: Table, partition: Table, action: actions.AlterAction) -> str | None:
@@ -98,7 +98,3 @@ def _problem_of_only(table: Table, partition: Table, action: actions.AlterAction
         case actions.ValidateConstraint(name) if (check := check_named(table, name)) and not check.is_valid:
             problem = "constraint must be validated on child tables too"
     return problem
-
-
-def _invalid(message: str, hint: str | None = None) -> ProgrammingError:
-    return ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION, hint=hint)

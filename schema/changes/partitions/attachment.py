@@ -5,7 +5,7 @@ from exdbsql.schema.bound.binder import checked_definition
 from exdbsql.schema.changes.partitions.bounds import stored_bound
 from exdbsql.schema.changes.partitions.copies import copy_member, copy_trigger, members_of
 from exdbsql.schema.changes.partitions.steps import Steps
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_object, invalid_table
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.ddl_actions import AddConstraint, DetachPartition
@@ -63,7 +63,7 @@ def detach(steps: Steps, parent: Table, action: DetachPartition) -> None:
     """Make a partition an independent table. It keeps its indexes and constraints, and loses the copied triggers."""
     dictionary = steps.dictionary
     if parent.partition_key is None:
-        raise ProgrammingError(f'table "{parent.name}" is not partitioned', sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
+        raise invalid_object(f'table "{parent.name}" is not partitioned')
     wrong_state = sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE
     if action.mode == "concurrently" and default_partition(dictionary, parent) is not None:
         message = "cannot detach partitions concurrently when a default partition exists"
@@ -106,8 +106,7 @@ def _check_attachable(dictionary: Dictionary, parent: Table, table: Table) -> No
         detail = f'"{parent.name}" is already a child of "{table.name}".'
         raise ProgrammingError("circular inheritance not allowed", sqlstate=sqlstate.DUPLICATE_TABLE, detail=detail)
     if set(table.counters) != set(parent.counters):
-        message = f'table "{table.name}" must have the same counters as table "{parent.name}"'
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION)
+        raise invalid_table(f'table "{table.name}" must have the same counters as table "{parent.name}"')
     if table.kind is not parent.kind:
         message = f'{table.kind.value} table "{table.name}" cannot be a partition of {parent.kind.value} table "{parent.name}"'
         raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)
@@ -161,7 +160,7 @@ def _check_constraints(dictionary: Dictionary, parent: Table, table: Table) -> N
             raise _mismatch(f'child table "{table.name}" has different definition for check constraint "{name}"')
         if check.is_valid and not own[name].is_valid:
             message = f'constraint "{name}" conflicts with NOT VALID constraint on child table "{table.name}"'
-            raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
+            raise invalid_object(message)
 
 
 def _mismatch(message: str, detail: str | None = None) -> ProgrammingError:

@@ -5,7 +5,7 @@ from functools import lru_cache
 from itertools import pairwise
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_object, invalid_table
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import literal_value
 from exdbsql.schema.model.partition_printer import values_sql
@@ -24,7 +24,7 @@ def with_values(bound: Bound, convert: Callable[[str, int], str | None]) -> Boun
     def end(value: str | Unbounded, position: int) -> str | Unbounded:
         made = convert(value, position) if isinstance(value, str) else value
         if made is None:
-            raise _invalid("cannot specify NULL in range bound")
+            raise invalid_object("cannot specify NULL in range bound")
         return made
 
     lower, upper = (tuple(end(one, at) for at, one in enumerate(ends)) for ends in (bound.lower, bound.upper))
@@ -35,7 +35,7 @@ def with_values(bound: Bound, convert: Callable[[str, int], str | None]) -> Boun
 def check_form(parent: Table, bound: Bound) -> None:
     """Raise an error unless the bound fits the strategy and the length of the parent's key."""
     if (key := parent.partition_key) is None:
-        raise _invalid(f'table "{parent.name}" is not partitioned')
+        raise invalid_object(f'table "{parent.name}" is not partitioned')
     for is_wrong, message in (
         (bound.is_default and key.strategy == "hash", "a hash-partitioned table may not have a default partition"),
         (bound.kind not in (key.strategy, "default"), f"invalid bound specification for a {key.strategy} partition"),
@@ -51,7 +51,7 @@ def check_form(parent: Table, bound: Bound) -> None:
         ),
     ):
         if is_wrong:
-            raise ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION)
+            raise invalid_table(message)
     for first, second in (*pairwise(bound.lower), *pairwise(bound.upper)):
         if isinstance(first, Unbounded) and second is not first:
             message = f"every bound following {first.name} must also be {first.name}"
@@ -66,14 +66,14 @@ def stored_bound(dictionary: Dictionary, parent: Table, name: str, written: Boun
     if bound.kind == "range" and _order(bound.lower, types) >= _order(bound.upper, types):
         lower, upper = values_sql(bound.lower, types), values_sql(bound.upper, types)
         detail = f"Specified lower bound {lower} is greater than or equal to upper bound {upper}."
-        raise _invalid(f'empty range bound specified for partition "{name}"', detail)
+        raise invalid_object(f'empty range bound specified for partition "{name}"', detail=detail)
     others = {one.name: one.partition_of.bound for one in partitions_of(dictionary, parent) if one.partition_of}
     for other, taken in others.items() if bound.kind == "hash" else ():
         _check_modulus(bound.modulus, taken.modulus, other)
     for other, taken in others.items():
         if bound.kind == taken.kind and _overlaps(bound, taken, types):
             relation = "conflicts with existing default" if bound.is_default else "would overlap"
-            raise _invalid(f'partition "{name}" {relation} partition "{other}"')
+            raise invalid_object(f'partition "{name}" {relation} partition "{other}"')
     return bound
 
 
@@ -90,9 +90,9 @@ def _stored_value(expression: str, kind: SqlType) -> str | None:
 def _check_modulus(new: int, old: int, other: str) -> None:
     if max(new, old) % min(new, old):
         relation = "divisible by" if new > old else "a factor of"
-        raise _invalid(
+        raise invalid_object(
             "every hash partition modulus must be a factor of the next larger modulus",
-            f'The new modulus {new} is not {relation} {old}, the modulus of existing partition "{other}".',
+            detail=f'The new modulus {new} is not {relation} {old}, the modulus of existing partition "{other}".',
         )
 
 
@@ -120,7 +120,3 @@ def _sort_key(text: str | Unbounded | None, kind: SqlType) -> tuple[int, bytes]:
         return text.value, b""
     value = None if text is None else ISO_LITERALS.run(kind.parse, text)
     return 0, encode_key(value.rstrip(" ") if value and kind.name == "character" else value)
-
-
-def _invalid(message: str, detail: str | None = None) -> ProgrammingError:
-    return ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION, detail=detail)

@@ -8,7 +8,7 @@ from typing import TypeAlias
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.entries import with_entry
 from exdbsql.schema.changes.partitions.steps import Steps
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import ProgrammingError, invalid_object
 from exdbsql.schema.lexer.stored_names import bare_name, sibling_name
 from exdbsql.schema.model.access import SUPERUSER, schema_key
 from exdbsql.schema.model.ddl_actions import AddConstraint
@@ -126,7 +126,7 @@ def attach_index(steps: Steps, statement: AttachIndex) -> None:
     if parent is None or parent.partition_key is None:
         raise wrong_kind(name, "a partitioned index")
     if table is None:
-        raise ProgrammingError(f'"{child}" is not an index', sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
+        raise invalid_object(f'"{child}" is not an index')
     if original_of(table, child) == name:
         return
     member, copy = (
@@ -144,5 +144,5 @@ def attach_index(steps: Steps, statement: AttachIndex) -> None:
             raise ProgrammingError(message, sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE, detail=detail)
     if not _implements(copy, member):
         detail = "The index definitions do not match."
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION, detail=detail)
+        raise invalid_object(message, detail=detail)
     _record(steps, table.name, copy, member)

@@ -1,7 +1,7 @@
 """The rules of partition keys, and of the indexes and constraints of a partitioned table."""
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_object, invalid_table
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_members import key_columns
 from exdbsql.schema.model.partitions import KeyPart
@@ -15,10 +15,8 @@ def check_key_columns(table: Table) -> None:
             message = f'column "{name}" named in partition key does not exist'
             raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN)
         if table.column(name).generated is not None:
-            raise ProgrammingError(
-                "cannot use generated column in partition key",
-                sqlstate=sqlstate.INVALID_OBJECT_DEFINITION,
-                detail=f'Column "{name}" is a generated column.',
+            raise invalid_object(
+                "cannot use generated column in partition key", detail=f'Column "{name}" is a generated column.'
             )
 
 
@@ -26,7 +24,7 @@ def require_outside_key(table: Table, column: str, verb: str) -> None:
     """Raise 42P16 if the partition key reads a column that is dropped or altered."""
     if column in key_columns(table):
         message = f'cannot {verb} column "{column}" because it is part of the partition key of relation "{table.name}"'
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION)
+        raise invalid_table(message)
 
 
 def check_enforceable(dictionary: Dictionary, table: Table) -> None:

@@ -20,8 +20,7 @@ from exdbsql.engine.query.ir.expressions import Case, Const, Expr, combined, con
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, used_rels
 from exdbsql.engine.query.ir.statements import Change, Insert, Merge, WriteCheck, events_of
 from exdbsql.engine.query.semantics.scope import Scope, Source, SystemColumns, table_source
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DatabaseError, ProgrammingError
+from exdbsql.schema.errors import DatabaseError, invalid_object
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.policies import Policy
 from exdbsql.schema.model.row_security import is_restricted, policies_of, would_be_affected
@@ -157,8 +156,7 @@ class _Policies:
     def _bound(self, text: str, row: Source) -> Expr:
         outer, name, tree = self._queries.context, self._table.name, parse_expression(text)
         if name in outer.securing and any(find_all(tree, syntax.Query)):
-            message = f'infinite recursion detected in policy for relation "{bare_name(name)}"'
-            raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
+            raise invalid_object(f'infinite recursion detected in policy for relation "{bare_name(name)}"')
         inner = outer.for_stored_text(text, tree, self._role)
         inner.securing += (name,)
         condition = policy_condition(type(self._queries)(inner), tree, row)

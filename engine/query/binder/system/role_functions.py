@@ -10,7 +10,7 @@ from exdbsql.schema.catalogs.declarations import (
     stored_system_relation,
 )
 from exdbsql.schema.changes.ownership import relation_key
-from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.errors import ProgrammingError, invalid_argument
 from exdbsql.schema.lexer.identifiers import split_identifiers
 from exdbsql.schema.model.access import ON_COLUMNS, PRIVILEGES, PUBLIC, SYSTEM_COLUMNS, Access, ObjectKey, language_key
 from exdbsql.schema.model.object_errors import undefined_relation
@@ -96,7 +96,7 @@ class PrivilegeInquiry:
         word = "TEMPORARY" if word == "TEMP" else word
         known = ON_COLUMNS if self._kind == "column" else PRIVILEGES.get(self._kind, ("MEMBER", "USAGE"))
         if word not in known or option not in ("", "WITH GRANT OPTION", "WITH ADMIN OPTION"):
-            raise DataError(f'unrecognized privilege type: "{text.strip()}"', sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+            raise invalid_argument(f'unrecognized privilege type: "{text.strip()}"')
         return word, bool(option)
 
     def _object(self, target: str | int) -> ObjectKey | None:
