@@ -6,7 +6,7 @@ an unquoted NULL in any letter case is NULL. Explicit bounds (``[1:3]={1,2,3}``)
 
 import re
 from collections.abc import Callable
-from typing import Any, Final, NoReturn
+from typing import Any, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, NotSupportedError, subscript_error
@@ -100,7 +100,7 @@ class _Reader:
         if not self._body.lstrip(_BLANKS).startswith("{"):
             raise _malformed(self._text, 'Array value must start with "{" or dimension information.')
         self._take()
-        made = self._inner(1, allow_empty=True)
+        made = self._inner(1)
         if self._body[self._next :].strip(_BLANKS):
             raise _malformed(self._text, "Junk after closing right brace.")
         return made
@@ -112,13 +112,13 @@ class _Reader:
         self._next = found.end()
         return found
 
-    def _inner(self, depth: int, *, allow_empty: bool) -> Array:
+    def _inner(self, depth: int) -> Array:
         """What follows an opening brace, up to and with the closing one."""
         if depth > MAX_DIMENSIONS:
             raise too_many_dimensions(depth)
         elements: list[Any] = []
         token = self._take()
-        if token["mark"] == "}" and allow_empty:
+        if token["mark"] == "}" and depth == 1:
             return Array()
         while True:
             if preempted:
@@ -128,7 +128,7 @@ class _Reader:
             if separator == "}":
                 break
             if separator != ",":
-                self._unexpected(separator or "array element")
+                raise _malformed(self._text, f'Unexpected "{separator}".' if separator else "Unexpected array element.")
             token = self._take()
         if len({isinstance(element, Array) for element in elements}) > 1:
             raise _malformed(self._text, "Unexpected array element.")
@@ -138,16 +138,13 @@ class _Reader:
 
     def _element(self, token: re.Match[str], depth: int) -> Any:
         if token["mark"] == "{":
-            return self._inner(depth + 1, allow_empty=False)
-        if token["mark"] is not None:
-            self._unexpected(token["mark"])
+            return self._inner(depth + 1)
+        if mark := token["mark"]:
+            raise _malformed(self._text, f'Unexpected "{mark}".')
         if token["quoted"] is not None:
             return self._parse_element(_unescaped(token["quoted"]))
         plain = _trimmed(token["plain"])
         return None if plain.lower() == "null" else self._parse_element(_unescaped(plain))
-
-    def _unexpected(self, what: str) -> NoReturn:
-        raise _malformed(self._text, f'Unexpected "{what}".' if len(what) == 1 else f"Unexpected {what}.")
 
 
 def _trimmed(plain: str) -> str:

@@ -12,8 +12,15 @@ from typing import Final
 from exdbsql.schema.versioning.overrides import overridable
 
 _pack: Final = struct.Struct("<f").pack
+_REAL: Final = struct.Struct("f")
 _EXACT_INTEGERS: Final = 2.0**53
 _SMALLEST_NORMAL_REAL: Final = 2.0**-126
+
+
+def as_real(number: float) -> float:
+    """The nearest value of type real."""
+    rounded: float = _REAL.unpack(_REAL.pack(number))[0]
+    return rounded
 
 
 def double_digits(value: float) -> str:

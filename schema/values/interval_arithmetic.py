@@ -129,9 +129,7 @@ def justify_interval(interval: Interval) -> Interval:
     extra, microseconds = truncated_divmod(interval.microseconds, MICROSECONDS_PER_DAY)
     extra_months, days = truncated_divmod(interval.days + extra, DAYS_PER_MONTH)
     months = interval.months + extra_months
-    if (months > 0 and (days < 0 or (days == 0 and microseconds < 0))) or (
-        months < 0 and (days > 0 or (days == 0 and microseconds > 0))
-    ):
+    if months * (days or microseconds) < 0:
         sign = 1 if months > 0 else -1
         months, days = months - sign, days + sign * DAYS_PER_MONTH
     return Interval(months, *_same_sign(days, microseconds, MICROSECONDS_PER_DAY))

@@ -11,14 +11,7 @@ from exdbsql.schema.values.interval import MONTHS_PER_YEAR, Interval
 from exdbsql.schema.values.interval_text import parse_interval
 from exdbsql.schema.values.interval_units import Unit
 
-_UNITS: Final = {
-    "year": units.YEAR,
-    "month": units.MONTH,
-    "day": units.DAY,
-    "hour": units.HOUR,
-    "minute": units.MINUTE,
-    "second": units.SECOND,
-}
+_UNITS: Final = {one.name: one for one in (units.YEAR, units.MONTH, units.DAY, units.HOUR, units.MINUTE, units.SECOND)}
 FIELDS: Final = frozenset(
     [*_UNITS, "year to month", "day to hour", "day to minute", "day to second"]
     + ["hour to minute", "hour to second", "minute to second"]

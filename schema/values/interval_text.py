@@ -100,8 +100,10 @@ def _parse_fields(text: str, unit: units.Unit, in_minutes: bool) -> Interval:
         if kind == "word":
             if field == "ago":
                 backwards = True
+            elif named := units.unit_named(field):
+                unit = named
             else:
-                unit = units.unit_named(field) or _unreadable()
+                raise _Unreadable
             continue
         if kind == "time" or (kind == "signed" and ":" in field):
             given = _add_time(total, field, in_minutes)
@@ -121,10 +123,6 @@ def _parse_fields(text: str, unit: units.Unit, in_minutes: bool) -> Interval:
     return -made if backwards else made
 
 
-def _unreadable() -> units.Unit:
-    raise _Unreadable
-
-
 def _add_time(total: Accumulator, field: str, in_minutes: bool) -> set[str]:
     found = _TIME.fullmatch(field.lstrip("+-"))
     if found is None:
@@ -137,10 +135,6 @@ def _add_time(total: Accumulator, field: str, in_minutes: bool) -> set[str]:
     time = ((hours * 60 + minutes) * 60 + seconds) * MICROSECONDS_PER_SECOND + microseconds(found[4])
     total.add(units.MICROSECOND, -time if field[0] == "-" else time, 0)
     return {"hour", "minute", "second", "millisecond", "microsecond"}
-
-
-def _fraction(text: str | None) -> float:
-    return float(text) if text and len(text) > 1 else 0.0
 
 
 def _add_years_and_months(total: Accumulator, field: str) -> set[str]:
@@ -162,7 +156,7 @@ def _add_number(total: Accumulator, field: str, unit: units.Unit) -> set[str]:
     digits = found[1].lstrip("+-")
     if len(digits) > 19:
         raise FieldOverflow
-    fraction = _fraction(found[2])
+    fraction = float("0" + (found[2] or ""))
     total.add(unit, sign * int(digits or 0), sign * fraction)
     if unit is units.SECOND and fraction:
         return {"second", "millisecond", "microsecond"}
@@ -226,7 +220,7 @@ def _read_iso_date(reader: _IsoReader, total: Accumulator) -> bool:
             return True
         whole, fraction, width = reader.number()
         mark = reader.designator()
-        if mark in _ISO_DATE_UNITS and mark:
+        if mark in _ISO_DATE_UNITS:
             total.add(_ISO_DATE_UNITS[mark], whole, fraction)
         elif mark in ("", "T") and width == 8 and first:  # YYYYMMDD
             total.add(units.YEAR, whole // 10_000, 0)
@@ -247,7 +241,7 @@ def _read_iso_time(reader: _IsoReader, total: Accumulator) -> None:
     while not reader.at_end:
         whole, fraction, width = reader.number()
         mark = reader.designator()
-        if mark in _ISO_TIME_UNITS and mark:
+        if mark in _ISO_TIME_UNITS:
             total.add(_ISO_TIME_UNITS[mark], whole, fraction)
         elif not mark and width == 6 and first:  # HHMMSS
             total.add(units.HOUR, whole // 10_000, 0)

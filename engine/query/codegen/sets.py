@@ -21,7 +21,7 @@ from exdbsql.engine.query.ir.plan import (
     ProjectSet,
     used_rels,
 )
-from exdbsql.engine.query.library.array_values import side_by_side, with_ordinality
+from exdbsql.engine.query.library.array_values import with_ordinality
 from exdbsql.engine.query.library.series import ITERATORS
 from exdbsql.engine.query.rules.pipelining import is_series
 from exdbsql.engine.query.runtime.pipelines import Rescan, numbered_rows, zipped_rows
@@ -52,7 +52,8 @@ class SetCompiler:
         pipelined = plan in self.module.pipelined
         code = ", ".join(self._call(_on_demand(call) if pipelined else call, frame) for call in plan.calls)
         if len(plan.calls) > 1:
-            name = self.module.bind("side_by_side", partial(Rescan, zipped_rows) if pipelined else side_by_side)
+            zipped = partial(Rescan, zipped_rows) if pipelined else lambda *given: list(zipped_rows(*given))
+            name = self.module.bind("side_by_side", zipped)
             code = f"{name}({widths}, {code})"
         if isinstance(plan, FunctionScan) and plan.ordinality:
             name = self.module.bind("with_ordinality", partial(Rescan, numbered_rows) if pipelined else with_ordinality)

@@ -60,7 +60,7 @@ def common_type(types: Iterable[SqlType | None]) -> SqlType | None:
         if t == result:
             continue
         if t.is_numeric and result.is_numeric:
-            result = _wider_number(result, t)
+            result = max(result, t, key=lambda one: _RANK[one.name]).unconstrained
         elif t.is_text and result.is_text:
             result = TEXT if t.name != result.name or t.name == BPCHAR.name else result.unconstrained
         elif t.is_record and result.is_record:
@@ -141,10 +141,6 @@ def compared_as(expr: Expr, target: SqlType) -> Expr:
     if is_padded(target):
         return without_padding(expr)
     return convert(expr, target)
-
-
-def _wider_number(left: SqlType, right: SqlType) -> SqlType:
-    return max(left, right, key=lambda t: _RANK[t.name]).unconstrained
 
 
 def is_same_type(one: SqlType, other: SqlType) -> bool:

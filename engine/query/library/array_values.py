@@ -6,7 +6,6 @@ Lower bounds are always 1. An element that is NULL is None.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import zip_longest
 from math import prod
 from typing import Any, Final
 
@@ -315,17 +314,6 @@ def generate_subscripts(array: Array, dimension: int, reverse: bool = False) -> 
     """``generate_subscripts``."""
     rows = [(i,) for i in yielding(range(1, (array_length(array, dimension) or 0) + 1))]
     return rows[::-1] if reverse else rows
-
-
-def side_by_side(widths: Sequence[int], *results: Sequence[tuple[Any, ...]]) -> list[tuple[Any, ...]]:
-    """Rows of several functions beside each other; the shorter ones end in NULLs."""
-    if len(results) == 1:
-        return list(results[0])
-    nulls = [(None,) * width for width in widths]
-    return [
-        sum((nulls[i] if row is None else row for i, row in enumerate(rows)), ())
-        for rows in yielding(zip_longest(*results))
-    ]
 
 
 def with_ordinality(rows: Sequence[tuple[Any, ...]]) -> list[tuple[Any, ...]]:

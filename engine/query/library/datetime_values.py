@@ -18,6 +18,7 @@ from exdbsql.schema.values import interval_arithmetic as arithmetic
 from exdbsql.schema.values.infinity import INFINITE_TIMESTAMPTZ, Infinite, midnight
 from exdbsql.schema.values.interval import MICROSECONDS_PER_DAY, Interval, interval_out_of_range
 from exdbsql.schema.values.interval_arithmetic import truncated_divmod
+from exdbsql.schema.values.interval_units import unit_named
 from exdbsql.schema.values.session_zone import (
     EPOCH,
     WallClock,
@@ -33,13 +34,6 @@ UTC: Final = datetime.UTC
 _MOST_DAYS: Final = 8192
 _FIRST_DAY: Final = datetime.date(11, 1, 1).toordinal()
 """The decade of an earlier day may be out of range."""
-_MICROSECONDS_IN: Final = {
-    "microsecond": 1,
-    "millisecond": 1000,
-    "second": 10**6,
-    "minute": 60 * 10**6,
-    "hour": 3600 * 10**6,
-}
 _MONTHS_IN: Final = {"month": 1, "quarter": 3, "year": 12, "decade": 120, "century": 1200, "millennium": 12000}
 _OVERFLOW: Final = sqlstate.DATETIME_FIELD_OVERFLOW
 
@@ -84,8 +78,7 @@ _FIELDS_OF_MOMENTS: Final = frozenset({"dow", "doy", "isodow", "isoyear", "julia
 def trunc_interval(unit: str, value: Interval) -> Interval:
     """``date_trunc`` of an interval."""
     unit = unit_name(unit)
-    if unit in _MICROSECONDS_IN:
-        size = _MICROSECONDS_IN[unit]
+    if (named := unit_named(unit)) and (size := named.microseconds):
         return Interval(value.months, value.days, truncated_divmod(value.microseconds, size)[0] * size)
     if unit == "day":
         return Interval(value.months, value.days)

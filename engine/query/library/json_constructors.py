@@ -8,6 +8,7 @@ from exdbsql.engine.query.library.json_texts import is_json
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.threads.preemption import yielding
+from exdbsql.schema.values.json_text import write
 
 _DUPLICATE_KEY: Final = "22030"
 
@@ -21,7 +22,7 @@ def kept_members(pairs: Sequence[Any], is_jsonb: bool, omits_nulls: bool, is_uni
         if is_unique or is_jsonb:
             name = json_values.object_key(key)
             if is_unique and name in seen:
-                message = f"duplicate JSON object key value: {json_values.quoted(name)}"
+                message = f"duplicate JSON object key value: {write(name)}"
                 raise DataError(message, sqlstate=_DUPLICATE_KEY)
             seen.add(name)
     return [pair for pair in pairs if pair[1] is not None or not omits_nulls]

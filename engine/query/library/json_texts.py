@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from exdbsql.engine.query.library.json_paths import index_to_read, steps
-from exdbsql.engine.query.library.json_values import RawJson, quoted
+from exdbsql.engine.query.library.json_values import RawJson
 from exdbsql.schema.errors import DataError, ProgrammingError, invalid_argument
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.json_text import check_syntax, check_text, write
@@ -194,7 +194,7 @@ def compact(node: Any, in_arrays: bool = False) -> str:
             + "}"
         )
     if isinstance(node, str):
-        return quoted(_as_text(node))
+        return write(_as_text(node))
     if isinstance(node, list):
         return "[" + ",".join(compact(n, in_arrays) for n in yielding(node) if n is not None or not in_arrays) + "]"
     return write(node)

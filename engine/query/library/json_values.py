@@ -45,9 +45,7 @@ class RawJson(str):
 
 def node_of(value: Any) -> Any:
     """The node of a document for a SQL value; None is JSON's null."""
-    if value is None or isinstance(value, (bool, int)):
-        return value
-    if type(value) is str:
+    if value is None or isinstance(value, (bool, int)) or type(value) is str:
         return value
     if isinstance(value, Jsonb):
         return value.root
@@ -122,32 +120,18 @@ def float_as_json(value: float) -> str:
     return format_double(value)
 
 
-def json_text(value: Any) -> str:
-    """A value as text of type json, as PostgreSQL spaces it."""
-    if isinstance(value, RawJson):
+def json_text(value: Any, pretty: bool = False) -> str:
+    """A value as text of type json, as PostgreSQL spaces it. `pretty` puts each element or field on a line."""
+    if isinstance(value, (RawJson, Jsonb)):
         return str(value)
-    if isinstance(value, Jsonb):
-        return str(value)
-    if isinstance(value, Array):
-        return "[" + checked_join(",", map(json_text, yielding(value))) + "]"
-    if isinstance(value, Record):
-        return "{" + checked_join(",", (f"{quoted(name)}:{json_text(v)}" for name, v in _fields(value))) + "}"
-    if isinstance(value, float) and isfinite(value):
-        return float_as_json(value)
-    return write(node_of(value))
-
-
-def json_lines(value: Array | Record, pretty: bool) -> str:
-    """``array_to_json`` and ``row_to_json``, which can put each element or field on a line."""
     separator = ",\n " if pretty else ","
     if isinstance(value, Array):
         return "[" + checked_join(separator, map(json_text, yielding(value))) + "]"
-    return "{" + checked_join(separator, (f"{quoted(name)}:{json_text(v)}" for name, v in _fields(value))) + "}"
-
-
-def quoted(text: str) -> str:
-    """A JSON string."""
-    return write(text)
+    if isinstance(value, Record):
+        return "{" + checked_join(separator, (f"{write(name)}:{json_text(v)}" for name, v in _fields(value))) + "}"
+    if isinstance(value, float) and isfinite(value):
+        return float_as_json(value)
+    return write(node_of(value))
 
 
 def json_build_array(*values: Any) -> str:
@@ -180,7 +164,7 @@ def object_key(value: Any) -> str:
 
 def json_build_object(*values: Any) -> str:
     """``json_build_object(...)``."""
-    return "{" + checked_join(", ", (f"{quoted(k)} : {json_text(v)}" for k, v in _members(values))) + "}"
+    return "{" + checked_join(", ", (f"{write(k)} : {json_text(v)}" for k, v in _members(values))) + "}"
 
 
 def jsonb_build_object(*values: Any) -> Jsonb:
@@ -223,7 +207,7 @@ def json_object_of(*arrays: Array) -> list[tuple[str, Any]]:
 
 def json_object(*arrays: Array) -> str:
     """``json_object(...)``."""
-    return "{" + checked_join(", ", (f"{quoted(k)} : {json_text(v)}" for k, v in json_object_of(*arrays))) + "}"
+    return "{" + checked_join(", ", (f"{write(k)} : {json_text(v)}" for k, v in json_object_of(*arrays))) + "}"
 
 
 def jsonb_object(*arrays: Array) -> Jsonb:
@@ -258,7 +242,7 @@ def json_object_agg(pairs: Sequence[tuple[Any, Any]]) -> str | None:
 def json_member(pair: tuple[Any, Any]) -> str:
     """The text of a key and its value in what ``json_object_agg`` gives."""
     key, value = pair
-    return f"{quoted(_field(key))} : {json_text(value)}"
+    return f"{write(_field(key))} : {json_text(value)}"
 
 
 def jsonb_object_agg(pairs: Sequence[tuple[Any, Any]]) -> Jsonb | None:

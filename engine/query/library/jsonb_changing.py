@@ -9,7 +9,6 @@ from collections.abc import Sequence
 from typing import Any
 
 from exdbsql.engine.query.library.json_paths import require_one_dimension
-from exdbsql.engine.query.library.json_values import quoted
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, invalid_argument
 from exdbsql.schema.memory.size_limits import checked_join
@@ -211,7 +210,7 @@ def _pretty(node: Any, level: int) -> str:
     if isinstance(node, dict):
         if not node:
             return "{\n" + outer + "}"
-        members = [f"{inner}{quoted(k)}: {_pretty(v, level + 1)}" for k, v in yielding(node.items())]
+        members = [f"{inner}{write(k)}: {_pretty(v, level + 1)}" for k, v in yielding(node.items())]
         return "{\n" + checked_join(",\n", members) + "\n" + outer + "}"
     if isinstance(node, list):
         if not node:

@@ -155,7 +155,7 @@ def number_to_char(value: Any, template: str, float_digits: int = _DIGITS_OF_A_D
     before = pattern.before + pattern.shift
     after = pattern.after
     if isinstance(value, float):
-        digits, after = significant_digits(_shifted(value, pattern.shift), after, float_digits)
+        digits, after = significant_digits(value * power(10.0, float(pattern.shift)), after, float_digits)
     else:
         number = Decimal(value)
         if number.is_finite():
@@ -167,10 +167,6 @@ def number_to_char(value: Any, template: str, float_digits: int = _DIGITS_OF_A_D
     if whole > before:
         digits = "#" * before + "." + "#" * after
     return _Writer(pattern, before, after, digits, sign, max(0, before - whole)).write()
-
-
-def _shifted(value: float, places: int) -> float:
-    return value * power(10.0, float(places))
 
 
 @overridable

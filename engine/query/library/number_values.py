@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import bisect
 import math
+from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal, localcontext
 from random import SystemRandom
@@ -152,17 +153,13 @@ def width_bucket_of(x: Any, thresholds: Array) -> int:
 
 def shift_left(x: int, n: int, bits: int) -> int:
     """``x << n`` in two's complement."""
-    return _signed(x << (n & (max(bits, 32) - 1)), bits)
+    x = (x << (n & (max(bits, 32) - 1))) & ((1 << bits) - 1)
+    return x - (1 << bits) if x >> (bits - 1) else x
 
 
 def shift_right(x: int, n: int, bits: int) -> int:
     """``x >> n``."""
     return x >> (n & (max(bits, 32) - 1))
-
-
-def _signed(x: int, bits: int) -> int:
-    x &= (1 << bits) - 1
-    return x - (1 << bits) if x >> (bits - 1) else x
 
 
 def arctan2(y: float, x: float) -> float:
@@ -295,9 +292,7 @@ def percentiles(function: Any, values: Sequence[Any], fractions: Array | None) -
 
 def mode_value(values: Sequence[Any]) -> Any:
     """``mode`` of sorted values: the first of the most frequent ones."""
-    counts: dict[Any, int] = {}
-    for value in yielding(values):
-        counts[value] = counts.get(value, 0) + 1
+    counts = Counter(yielding(values))
     return max(counts, key=counts.__getitem__) if counts else None
 
 

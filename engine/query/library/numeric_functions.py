@@ -8,7 +8,14 @@ import math
 from decimal import ROUND_HALF_UP, Context, Decimal, getcontext, localcontext
 from typing import Final
 
-from exdbsql.engine.query.runtime.arithmetic import MAX_SCALE, NUMERIC_CONTEXT, WIDE_CONTEXT, division_by_zero, scale_of
+from exdbsql.engine.query.runtime.arithmetic import (
+    MAX_SCALE,
+    NUMERIC_CONTEXT,
+    WIDE_CONTEXT,
+    division_by_zero,
+    positive,
+    scale_of,
+)
 from exdbsql.schema.errors import DataError, value_too_large
 from exdbsql.schema.threads.decimal_context import new_context
 from exdbsql.schema.threads.preemption import give_way, preempted
@@ -50,12 +57,6 @@ def numeric_exponential(x: Decimal) -> Decimal:
     return _scaled(found, scale)
 
 
-def _positive(x: Decimal) -> None:
-    if x <= 0:
-        what = "zero" if x == 0 else "a negative number"
-        raise DataError(f"cannot take logarithm of {what}", sqlstate="2201E")
-
-
 def _ln(x: Decimal) -> Decimal:
     """The natural logarithm in the current context.
 
@@ -87,7 +88,7 @@ def numeric_ln(x: Decimal) -> Decimal:
     """``ln``."""
     if x.is_nan():
         return x
-    _positive(x)
+    positive(x)
     if not x.is_finite():
         return x
     weight = _logarithm_weight(x)
@@ -101,8 +102,8 @@ def numeric_log(base: Decimal, x: Decimal) -> Decimal:
     """``log(base, x)``."""
     if base.is_nan() or x.is_nan():
         return DECIMAL_NAN
-    _positive(base)
-    _positive(x)
+    positive(base)
+    positive(x)
     if not base.is_finite() or not x.is_finite():
         if base.is_finite():
             return DECIMAL_INFINITY

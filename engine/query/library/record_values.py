@@ -1,8 +1,9 @@
-"""Tests records for NULL, and converts between records, the rows of set-returning functions, and JSON objects."""
+"""Tests and compares rows, and converts between records, the rows of set-returning functions, and JSON objects."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
+from exdbsql.engine.query.ir.expressions import COMPARATORS
 from exdbsql.engine.query.library.json_records import json_to_record
 from exdbsql.engine.query.library.json_texts import json_array_elements, raw_members
 from exdbsql.engine.query.library.jsonb_reading import jsonb_array_elements, jsonb_to_record
@@ -23,6 +24,20 @@ def has_only_nulls(record: Record | None) -> bool:
 def has_no_nulls(record: Record | None) -> bool:
     """``record IS NOT NULL``."""
     return record is not None and all(value is not None for value in record.values)
+
+
+def ordered_as(op: str, pairs: tuple[Callable[[], tuple[Any, Any]], ...]) -> bool | None:
+    """Whether two rows of one width are in an order (PostgreSQL's manual, section 9.24.5).
+
+    The first pair of values that differ decides, and NULL in it makes the result NULL.
+    """
+    for pair in yielding(pairs):
+        left, right = pair()
+        if left is None or right is None:
+            return None
+        if left != right:
+            return COMPARATORS[op](left, right)
+    return op.endswith("=")
 
 
 def with_field(shape: Shape, record: Record | None, at: int, value: Any) -> Record:

@@ -336,15 +336,16 @@ def exponential(x: float) -> float:
 
 def logarithm(x: float) -> float:
     """Natural logarithm."""
-    return check_float(math.log(_positive(x)), x)
+    return check_float(math.log(positive(x)), x)
 
 
 def logarithm10(x: float) -> float:
     """Logarithm to base 10."""
-    return check_float(math.log10(_positive(x)), x)
+    return check_float(math.log10(positive(x)), x)
 
 
-def _positive(x: float) -> float:
+def positive(x: Any) -> Any:
+    """`x`, if it has a logarithm."""
     if x <= 0:
         what = "zero" if x == 0 else "a negative number"
         raise DataError(f"cannot take logarithm of {what}", sqlstate="2201E")

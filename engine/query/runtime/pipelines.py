@@ -49,8 +49,9 @@ class Rescan:
 
 def zipped_rows(widths: Sequence[int], *sources: Iterable[Row]) -> Iterator[Row]:
     """The rows of several functions side by side. Shorter results are padded with NULLs."""
+    nulls = [(None,) * width for width in widths]
     for rows in yielding(zip_longest(*sources)):
-        yield sum(((None,) * width if row is None else row for width, row in zip(widths, rows, strict=True)), ())
+        yield sum((nulls[at] if row is None else row for at, row in enumerate(rows)), ())
 
 
 def numbered_rows(rows: Iterable[Row]) -> Iterator[Row]:

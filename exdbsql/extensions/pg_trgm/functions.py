@@ -7,12 +7,13 @@ from typing import Any, Final
 from exdbsql.engine.query.functions.registry import Module
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.extensions.pg_trgm import STRICT_THRESHOLD, THRESHOLD, WORD_THRESHOLD
-from exdbsql.extensions.pg_trgm.similarity import as_real, similarity, strict_word_similarity, word_similarity
+from exdbsql.extensions.pg_trgm.similarity import similarity, strict_word_similarity, word_similarity
 from exdbsql.extensions.pg_trgm.trigrams import shown
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.extensions.declared_settings import DeclaredSetting
 from exdbsql.schema.types.sql_types import BOOLEAN, REAL, TEXT, array_of
 from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.float_digits import as_real
 
 _TEXTS: Final = (TEXT, TEXT)
 _OPERATORS: Final = {

@@ -5,23 +5,15 @@ greedy, like PostgreSQL's, so both find the same extent.
 """
 
 from itertools import chain, dropwhile, islice
-from struct import Struct
 from typing import Final
 
 from exdbsql.extensions.pg_trgm.trigrams import by_word, trigrams
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
-
-_REAL: Final = Struct("f")
+from exdbsql.schema.values.float_digits import as_real
 
 _recent: Final = text_cache(32)(trigrams)
 """One operand is usually the same for all rows."""
-
-
-def as_real(number: float) -> float:
-    """The nearest value of type real."""
-    rounded: float = _REAL.unpack(_REAL.pack(number))[0]
-    return rounded
 
 
 def similarity(left: str, right: str) -> float:

@@ -6,7 +6,6 @@ Intermediate results are rounded to ``real`` where PostgreSQL rounds them, so th
 import math
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
-from struct import Struct
 from typing import Final, TypeAlias
 
 from exdbsql.extensions.text_search.matching import Program
@@ -16,24 +15,19 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, invalid_argument, subscript_error
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.float_digits import as_real
 
 Weights: TypeAlias = tuple[float, ...]
 _Occurrence: TypeAlias = tuple[int, int, list[int]]
 """A position, its weight, and the indexes of the operands that match there."""
 
-_REAL: Final = Struct("f")
 _SUM_OF_INVERSE_SQUARES: Final = 1.64493406685
 _LOG_LENGTH, _LENGTH, _COVER_DISTANCE, _LEXEMES, _LOG_LEXEMES, _BELOW_ONE = 1, 2, 4, 8, 16, 32
 
 
-def _real(value: float) -> float:
-    rounded: float = _REAL.unpack(_REAL.pack(value))[0]
-    return rounded
-
-
-DEFAULT_WEIGHTS: Final = tuple(map(_real, (0.1, 0.2, 0.4, 1.0)))
-_CLOSENESS: Final = [_real(1 / (1.005 + 0.05 * math.exp(distance / 1.5 - 2))) for distance in range(101)]
-_FAR: Final = _real(1e-30)
+DEFAULT_WEIGHTS: Final = tuple(map(as_real, (0.1, 0.2, 0.4, 1.0)))
+_CLOSENESS: Final = [as_real(1 / (1.005 + 0.05 * math.exp(distance / 1.5 - 2))) for distance in range(101)]
+_FAR: Final = as_real(1e-30)
 
 
 def checked_weights(given: Array) -> Weights:
@@ -67,17 +61,17 @@ def rank(weights: Weights, vector: TsVector, query: TsQuery, normalization: int 
         result = 0.0
         for entries in yielding(found):
             for places in yielding(entries):
-                result = _real(result + _frequency(weights, places))
-        result = _real(result / len(found))
+                result = as_real(result + _frequency(weights, places))
+        result = as_real(result / len(found))
     if normalization & _LOG_LENGTH:
-        result = _real(result / (math.log(_length(vector) + 1) / math.log(2)))
+        result = as_real(result / (math.log(_length(vector) + 1) / math.log(2)))
     if normalization & _LENGTH:
-        result = _real(result / _length(vector))
+        result = as_real(result / _length(vector))
     if normalization & _LEXEMES:
-        result = _real(result / vector.count())
+        result = as_real(result / vector.count())
     if normalization & _LOG_LEXEMES:
-        result = _real(result / (math.log(vector.count() + 1) / math.log(2)))
-    return _real(result / _real(result + 1)) if normalization & _BELOW_ONE else result
+        result = as_real(result / (math.log(vector.count() + 1) / math.log(2)))
+    return as_real(result / as_real(result + 1)) if normalization & _BELOW_ONE else result
 
 
 @lru_cache(1024)
@@ -86,9 +80,9 @@ def _frequency(weights: Weights, places: str) -> float:
     found = [weights[ord(place) >> WEIGHT_SHIFT] for place in places or "\1"]
     total, heaviest = 0.0, max(found)
     for n, weight in enumerate(found, 1):
-        total = _real(total + _real(weight / n**2))
-    counted = _real(heaviest / (found.index(heaviest) + 1) ** 2)
-    return _real(_real(heaviest + total) - counted) / _SUM_OF_INVERSE_SQUARES
+        total = as_real(total + as_real(weight / n**2))
+    counted = as_real(heaviest / (found.index(heaviest) + 1) ** 2)
+    return as_real(as_real(heaviest + total) - counted) / _SUM_OF_INVERSE_SQUARES
 
 
 def _proximity(weights: Weights, found: Iterable[Iterable[str]]) -> float:
@@ -103,12 +97,12 @@ def _proximity(weights: Weights, found: Iterable[Iterable[str]]) -> float:
                         distance = abs((a & MAX_POSITION) - (b & MAX_POSITION))
                         if distance or not places or not others:
                             closeness = _CLOSENESS[distance] if 0 < distance < len(_CLOSENESS) else _FAR
-                            both = _real(weights[a >> WEIGHT_SHIFT] * weights[b >> WEIGHT_SHIFT])
-                            pair = _real(math.sqrt(_real(both * closeness)))
-                            result = pair if result < 0 else _real(1 - (1 - result) * (1 - pair))
+                            both = as_real(weights[a >> WEIGHT_SHIFT] * weights[b >> WEIGHT_SHIFT])
+                            pair = as_real(math.sqrt(as_real(both * closeness)))
+                            result = pair if result < 0 else as_real(1 - (1 - result) * (1 - pair))
         if places is not None:  # Of the lexemes with a prefix, only the last is paired with later operands.
             earlier.append(places)
-    return _real(1e-20) if result < 0 else result
+    return as_real(1e-20) if result < 0 else result
 
 
 def cover_density(weights: Weights, vector: TsVector, query: TsQuery, normalization: int = 0) -> float:
@@ -136,7 +130,7 @@ def cover_density(weights: Weights, vector: TsVector, query: TsQuery, normalizat
         result /= vector.count()
     if normalization & _LOG_LEXEMES:
         result /= math.log(vector.count() + 1) / math.log(2)
-    return _real(result / (result + 1) if normalization & _BELOW_ONE else result)
+    return as_real(result / (result + 1) if normalization & _BELOW_ONE else result)
 
 
 def _occurrences(vector: TsVector, query: TsQuery) -> list[_Occurrence]:

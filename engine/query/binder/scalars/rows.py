@@ -24,7 +24,7 @@ from exdbsql.engine.query.ir.expressions import (
 )
 from exdbsql.engine.query.ir.plan import Plan, output_columns, rewrite
 from exdbsql.engine.query.ir.volatility import gives_the_same
-from exdbsql.engine.query.library.row_order import ordered_as
+from exdbsql.engine.query.library.record_values import ordered_as
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.single_evaluation import (
     all_evaluated_once,
