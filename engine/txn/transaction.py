@@ -17,7 +17,7 @@ from exdbsql.engine.builds.builder import Builds, Rehearsal
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.mvcc.base.gc_tuning import BULK, untrack_rows
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.tables.definition_compiler import RowFunctions
+from exdbsql.engine.mvcc.tables.definition_compiler import RowFunctions, compiler
 from exdbsql.engine.mvcc.tables.overlay import Overlay, changed_among
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
@@ -35,7 +35,6 @@ from exdbsql.engine.txn.moved_rows import UNRECORDED, Origins
 from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.reinsertions import Reinsertions
-from exdbsql.engine.txn.row_rules import row_rules
 from exdbsql.engine.txn.session_sequences import NO_SESSION_VALUES, Sequences, SessionValues
 from exdbsql.engine.txn.triggers.deferred import DeferredEvents, check_definitions_kept
 from exdbsql.engine.txn.waivers import Waiver
@@ -427,8 +426,14 @@ class Transaction(Reads):
         return self._database.links if self.is_plain else self.definitions.links
 
     def row_rules(self, store: StoredTable) -> "RowFunctions":
-        """Return the compiled row constraints and defaults of a table."""
-        return row_rules(store, self.definitions)
+        """Return a table's row constraints and defaults. They are compiled on first use, and cached in the table."""
+        definition, kept = store.definition, store.row_functions
+        if definition.is_temporary:  # Only the dictionary follows the DDL of other sessions.
+            definition = self.definitions.dictionary.table_by_id(definition.id) or definition
+        if kept is None or kept[0] is not definition:  # ALTER TABLE may have come while they were compiled
+            kept = store.row_functions = definition, compiler().row_functions(definition, self.definitions)
+        found: RowFunctions = kept[1]
+        return found
 
     # Definitions
 

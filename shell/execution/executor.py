@@ -4,21 +4,23 @@ For each statement, the shell checks ``--readonly``, confirms destructive action
 executes it, and writes the result or error.
 """
 
-import dataclasses
 import time
 from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime
 from typing import Any
 
 from exdbsql.common.result import ColumnInfo, Result
 from exdbsql.schema.errors import Error
 from exdbsql.schema.files.encodings import python_encoding
 from exdbsql.schema.lexer.statements import split_statements
+from exdbsql.schema.values.date_style import DEFAULT
+from exdbsql.schema.values.session_zone import displayed, parse_zone
 from exdbsql.shell.connection import guard
-from exdbsql.shell.connection.link import CannotConnectError, ConnectionLostError
+from exdbsql.shell.connection.link import CannotConnectError, ConnectionLostError, Link
 from exdbsql.shell.connection.words import interpolate, variables_of, words
 from exdbsql.shell.execution.context import CommandError, Context, Outcome
 from exdbsql.shell.execution.copying import run_stream_copy, stream_copy
-from exdbsql.shell.execution.local_times import in_local_time
 from exdbsql.shell.execution.progress import run_with_progress, shows_progress
 from exdbsql.shell.render.escaping import visible
 from exdbsql.shell.render.formats import render
@@ -135,9 +137,24 @@ def show(context: Context, result: Result) -> None:
     for notice in result.notices:
         context.output.complain(notice)
     if result.columns is not None:
-        show_rows(context, result.columns, in_local_time(context.link, result))
+        show_rows(context, result.columns, _in_local_time(context.link, result))
     elif result.tag and (context.settings.format in HUMAN_FORMATS or context.output.for_people):
         context.output.line(result.tag)
+
+
+def _in_local_time(link: Link, result: Result) -> Sequence[tuple[Any, ...]]:
+    """The rows with their timestamptz values in the session's zone. They stay in UTC if this machine lacks it."""
+    if not any(column.type_name.endswith("with time zone") for column in result.columns or ()):
+        return result.rows
+    try:
+        _, zone = parse_zone(link.execute("SHOW timezone").rows[0][0])
+    except Error:
+        zone = None
+    return result.rows if zone is None else replace(DEFAULT, zone=zone).run(_converted, result.rows)
+
+
+def _converted(rows: Sequence[tuple[Any, ...]]) -> list[tuple[Any, ...]]:
+    return [tuple(displayed(value) if isinstance(value, datetime) else value for value in row) for row in rows]
 
 
 def show_rows(
@@ -147,7 +164,7 @@ def show_rows(
     output, settings = context.output, context.settings
     look = output.look(settings)
     if not footer:
-        look = dataclasses.replace(look, footer=False)
+        look = replace(look, footer=False)
     output.show(render(columns, rows, settings, look, output.width), settings)
 
 

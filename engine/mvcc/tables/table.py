@@ -73,7 +73,7 @@ class StoredTable:
         successor: for a node-local table of a cluster, the store that has replaced it and the conversion of a row.
         renamed_at: version at which it got its name; 0 if that is its first.
         row_cost: the relative time that a commit takes for a row with its index entries.
-        row_functions: a definition and its row functions, compiled on first use (:mod:`exdbsql.engine.txn.row_rules`).
+        row_functions: a definition and its row functions, compiled on first use (`Transaction.row_rules`).
         size_of: estimated bytes of a row; None without a memory limit.
         size_of_rows: their sum over some rows; 0 without a memory limit.
         size: their sum over the rows in memory.

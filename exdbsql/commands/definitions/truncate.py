@@ -4,16 +4,20 @@ A large table is replaced by an empty one (:mod:`exdbsql.engine.ddl.truncation`)
 individually. Referencing tables must be listed too, or included by CASCADE.
 """
 
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.syntax.control import Truncate
 from exdbsql.engine.ddl.truncation import delete_each_row, replace_by_empty, replaceable
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.query.definitions.utility_triggers import statement_triggers
+from exdbsql.engine.query.binder.changes.triggers import firing
+from exdbsql.engine.query.codegen.trigger_conditions import compile_triggers
 from exdbsql.engine.txn.constraints import changed_source_conflict
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.deferred import check_not_in_use
+from exdbsql.engine.txn.writes.statement import Statement, Target
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.isolation.lock_modes import ACCESS_EXCLUSIVE_LOCK
@@ -22,7 +26,7 @@ from exdbsql.schema.model.ddl_statements import AlterSequence
 from exdbsql.schema.model.partition_references import keys_to_rows
 from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.sequences import SequenceOptions
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE, WRONG_OBJECT_TYPE
 
 
@@ -75,7 +79,7 @@ def _empty(session: CommandSession, statement: Truncate, names: list[str], trans
         transaction.emptied |= emptied
 
     def delete_rows() -> None:
-        with statement_triggers(transaction, [store.definition for store in stores], "TRUNCATE"):
+        with _statement_triggers(transaction, [store.definition for store in stores]):
             _remove_rows(session, transaction, [transaction.table(name) for name in names])
             if statement.restart:
                 _restart(transaction, set(names), session.settings.current_user)
@@ -115,3 +119,17 @@ def _restart(transaction: Transaction, names: set[str], user: str) -> None:
     dictionary = transaction.dictionary
     for sequence in sorted((one for name in names for one in dictionary.sequences_of(name)), key=lambda one: one.name):
         transaction.execute_ddl(AlterSequence(sequence.name, SequenceOptions(restart=True), role=user))
+
+
+@contextmanager
+def _statement_triggers(txn: Transaction, tables: Sequence[Table]) -> Iterator[None]:
+    """Fire the statement triggers before and after the block. TRUNCATE has no plan that would."""
+    found = (firing(txn.dictionary, table, ("TRUNCATE",), ()) for table in tables)
+    targets = [Target(compile_triggers(one.own, txn.definitions), ("TRUNCATE",)) for one in found if one is not None]
+    with Statement(txn, {}, tuple(table.name for table in tables)) as statement:
+        for target in targets:
+            statement.begin(target)
+        yield
+        for target in targets:
+            statement.end(target)
+        statement.finish()

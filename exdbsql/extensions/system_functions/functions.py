@@ -11,9 +11,9 @@ from exdbsql.engine.query.functions.signatures import Function, Poly
 from exdbsql.extensions import system_functions as declarations
 from exdbsql.extensions.system_functions.privileges import has_privilege
 from exdbsql.extensions.system_functions.queries import query_rows, query_value
-from exdbsql.extensions.system_functions.slots import call_slots
 from exdbsql.schema.catalogs.column_types import column_type
 from exdbsql.schema.catalogs.declarations import relations_in
+from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.pseudo_types import VOID
 from exdbsql.schema.types.sql_types import BOOLEAN, OID, TEXT, SqlType
@@ -24,6 +24,16 @@ class _Signature(NamedTuple):
     args: tuple[Any, ...]
     result: SqlType
     columns: tuple[tuple[str, SqlType], ...] | None = None
+
+
+def _call_slots(method: str, fixed: tuple[bool, ...], transaction: Any, *values: Any) -> Any:
+    """Call a method of `SessionSlots` once, even if the node runs the statement again."""
+    settings = transaction and transaction.given_values.settings
+    if settings is None or settings.activity is None:
+        raise NotSupportedError("replication slots are not available in this context")
+    slots = settings.activity.slots
+    slots.require_attribute()
+    return slots.session.coordination.call(transaction, "run_once", getattr(slots, method), *fixed, *values)
 
 
 def _type(name: str) -> SqlType:
@@ -67,7 +77,7 @@ def _of_session(text: str, method: str) -> Function:
 
 
 def _of_slots(text: str, method: tuple[str, tuple[bool, ...]]) -> Function:
-    function = _calling(_parsed(text), partial(call_slots, *method))
+    function = _calling(_parsed(text), partial(_call_slots, *method))
     has_options = method[0] == "changes"
     return (
         replace(function, template="called(txn, {all})", variadic=True, least=3, strict=False)

@@ -18,7 +18,6 @@ from exdbsql.shell.commands.scripts import inputs
 from exdbsql.shell.execution.script_lines import Lines, ScriptEncodingError
 from exdbsql.shell.importing.copy_text import encode_lines
 from exdbsql.shell.importing.objects import RELATIONS, created_object, read_name
-from exdbsql.shell.importing.postgresql.old_strings import with_escape_strings
 from exdbsql.shell.importing.postgresql.spool import Records
 from exdbsql.shell.importing.steps import Chunk, Definition, Name, Omission, Plan, Step, Table, Writes
 from exdbsql.shell.importing.translation.names import qualified, quote
@@ -26,6 +25,8 @@ from exdbsql.shell.render.progress import progress_bar
 
 _CALL: Final = re.compile(r"SELECT (?:pg_catalog\.)?(\w+) ?\(", re.IGNORECASE)
 _SETVAL: Final = re.compile(r"'((?:[^']|'')+)', *(-?\d+)(?:, *(true|false|'[tf]'))?\)", re.IGNORECASE)
+_OPENING: Final = re.compile(r"""\$[^$]*\$|/\*|.*?['"]""")
+_PLAIN_STRING: Final = re.compile("[nN]?'")
 _SUBJECT_LENGTH: Final = 100
 _VERSION_7: Final = re.compile(r"-- (?:Data for )?TOC [eE]ntry (?:ID )?\d+ \(OID ")
 _TRIGGER_SWITCH: Final = re.compile(r'(?:CREATE TEMP TABLE|DROP TABLE) "tr"|INSERT INTO "tr" SELECT|UPDATE \S*pg_class')
@@ -50,7 +51,7 @@ class _DumpLines(Lines):
             self.is_version_7 = self.predates_setting = True
         elif self.predates_setting if self.escapes is None else self.escapes:
             written, was_open = line, self._opening
-            line, self._opening = with_escape_strings(line, was_open)
+            line, self._opening = _with_escape_strings(line, was_open)
             self.has_guessed |= self.escapes is None and "\\" in line and bool(was_open or line != written)
         return line
 
@@ -60,6 +61,23 @@ class _DumpLines(Lines):
                 return
             yield row
         raise DataError(f"{self.name} is incomplete: it ends inside the rows of a table")
+
+
+def _with_escape_strings(line: str, opening: str) -> tuple[str, str]:
+    """Writes the strings of a line as ``E'...'`` if they may have a backslash, which starts an escape.
+
+    `opening` is the quote or comment that the previous line has left open. The second result is that of this line.
+    """
+    text = opening + line
+    tokens = scan(text)
+    while token := next(tokens, None):
+        is_open = token.kind is TokenKind.UNFINISHED
+        if (is_open or "\\" in token.value) and (quote := _PLAIN_STRING.match(text, token.start)):
+            text = f"{text[: token.start]} E'{text[quote.end() :]}"
+            tokens = scan(text, token.start)
+        elif is_open and (found := _OPENING.match(text, token.start)):
+            return text[len(opening) :], found[0]
+    return text[len(opening) :], ""
 
 
 def read_script(

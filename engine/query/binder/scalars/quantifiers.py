@@ -36,17 +36,17 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.ir.volatility import differs_per_row, has_effects
 from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.semantics import extension_operators, operators
-from exdbsql.engine.query.semantics.context import COMPARE
-from exdbsql.engine.query.semantics.in_literals import stranger
+from exdbsql.engine.query.semantics.context import COMPARE, StatementContext
 from exdbsql.engine.query.semantics.labels import has_label
 from exdbsql.engine.query.semantics.outputs import comparable_with_query, settle
 from exdbsql.engine.query.semantics.single_evaluation import must_be_repeated
 from exdbsql.engine.query.semantics.volatile_inputs import with_value
 from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import DataError
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import is_polymorphic
-from exdbsql.schema.types.sql_types import BOOLEAN, TEXT, array_of
+from exdbsql.schema.types.sql_types import BOOLEAN, BYTEA, TEXT, SqlType, array_of
 
 
 def bind(binder: ExpressionBinder, node: syntax.Quantified) -> Expr:
@@ -173,7 +173,7 @@ def in_query(
     rows.check_subquery_width(binder, node, len(columns), len(values or nodes))
     skip: set[int] = set()
     if values is None:
-        strangers = [stranger(binder.context, part, c.type or TEXT) for part, c in zip(nodes, columns, strict=True)]
+        strangers = [_stranger(binder.context, part, c.type or TEXT) for part, c in zip(nodes, columns, strict=True)]
         values = [found or binder.bind(part) for found, part in zip(strangers, nodes, strict=True)]
         skip = {i for i, found in enumerate(strangers) if found is not None}
     for value, column in zip(values, columns, strict=True):
@@ -188,3 +188,22 @@ def in_query(
 
 def _is_star(node: syntax.Expression) -> bool:
     return isinstance(node, syntax.Star) or (isinstance(node, syntax.Field) and node.name is None)
+
+
+def _stranger(context: StatementContext, node: syntax.Expression, column: SqlType) -> Expr | None:
+    """The literal as a value that equals none of the type of `column`; None where it is no such literal.
+
+    PostgreSQL rejects ``'hello' IN (SELECT an_integer ...)``. The SQL logic tests (evidence_in1) expect SQLite's
+    result, in which the literal matches no value. Columns and expressions of incomparable types remain errors.
+    The literal's value decides, so it stays part of the statement's shape.
+    """
+    if isinstance(node, syntax.BitString) and node.text.startswith("x") and column.name != "bytea":
+        return Const(BYTEA, False, node.text[1:])
+    if not isinstance(node, syntax.String) or column.is_text:
+        return None
+    value = context.literal_value(node)
+    try:
+        column.unconstrained.parse(value)
+    except DataError:
+        return Const(TEXT, False, value)
+    return None
