@@ -5,7 +5,7 @@
 
 import logging
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import replace
+from dataclasses import field, replace
 from functools import lru_cache
 from itertools import chain
 from typing import Final, TypeVar
@@ -45,6 +45,7 @@ _SHORT_VALUE: Final = 64
 IDENTITY: Final = ("role", "session_authorization")
 
 
+@lazy_dataclass(eq=False, repr=False)
 class Settings:
     """The settings of one session. A rollback undoes the transaction's changes.
 
@@ -61,38 +62,21 @@ class Settings:
         has_role: see `Access.has_role`.
     """
 
-    __slots__ = (
-        "_acting",
-        "_custom",
-        "_defaults",
-        "before",
-        "changed",
-        "check_growth",
-        "check_identity",
-        "current_user",
-        "has_role",
-        "identity_changed",
-        "is_restricted",
-        "is_standby",
-        "selected_role",
-        "session_user",
-        "values",
-    )
-
-    def __init__(self) -> None:
-        self._custom: frozenset[str] = frozenset()  # a custom setting exists once it was set, even after a rollback
-        self.values = _NOTHING_SET
-        self.before: Values | None = None
-        self.changed: Callable[[], None] = lambda: None
-        self._defaults = {"role": "none", "session_authorization": SUPERUSER}
-        self.current_user = self.selected_role = self.session_user = SUPERUSER
-        self._acting: str | None = None
-        self.check_growth: Callable[[int], None] = lambda size: None
-        self.check_identity: Callable[[str, str], None] = lambda name, value: None
-        self.identity_changed: Callable[[], None] = lambda: None
-        self.is_restricted = False
-        self.is_standby: Callable[[], bool] = bool
-        self.has_role: Callable[..., bool] = lambda role, *_: role == SUPERUSER
+    _custom: frozenset[str] = frozenset()  # a custom setting exists once it was set, even after a rollback
+    values: Values = field(default_factory=lambda: _NOTHING_SET)
+    before: Values | None = None
+    changed: Callable[[], None] = lambda: None
+    _defaults: dict[str, str] = field(default_factory=lambda: {"role": "none", "session_authorization": SUPERUSER})
+    current_user: str = SUPERUSER
+    selected_role: str = SUPERUSER
+    session_user: str = SUPERUSER
+    _acting: str | None = None
+    check_growth: Callable[[int], None] = lambda size: None
+    check_identity: Callable[[str, str], None] = lambda name, value: None
+    identity_changed: Callable[[], None] = lambda: None
+    is_restricted: bool = False
+    is_standby: Callable[[], bool] = bool
+    has_role: Callable[..., bool] = lambda role, *_: role == SUPERUSER
 
     def set_defaults(self, defaults: Mapping[str, str]) -> None:
         """Add defaults of the server or of a role, to which RESET returns. Errors are those of `set`."""
