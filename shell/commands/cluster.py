@@ -1,6 +1,6 @@
 """Cluster commands. Each runs a SQL statement, so it works on both local and remote databases."""
 
-from collections.abc import Callable
+from functools import partial
 from itertools import pairwise
 
 from exdbsql.shell.commands.general import connection_info
@@ -14,11 +14,8 @@ _GROUP = "Cluster"
 _SUM = "sum"
 
 
-def _showing(what: str) -> Callable[[Context, str], None]:
-    def run(context: Context, argument: str) -> None:
-        executor.show(context, executor.execute(context, f"SHOW {what}"))
-
-    return run
+def _show(what: str, context: Context, argument: str) -> None:
+    executor.show(context, executor.execute(context, f"SHOW {what}"))
 
 
 def quorum(context: Context, argument: str) -> None:
@@ -44,7 +41,7 @@ def status(context: Context, argument: str) -> None:
     """``\\status``: connection, cluster and quorum in one page."""
     connection_info(context, "")
     for what in ("CLUSTER", "NODES"):
-        executor.show(context, executor.execute(context, f"SHOW {what}"))
+        _show(what, context, "")
     quorum(context, "")
 
 
@@ -103,8 +100,8 @@ def exchange_statement(verb: str, direction: str, argument: str) -> str:
 
 
 COMMANDS = (
-    Command("nodes", "", "list the cluster's nodes and their states", _GROUP, _showing("NODES"), ("n",)),
-    Command("cluster", "", "show this node's cluster state", _GROUP, _showing("CLUSTER")),
+    Command("nodes", "", "list the cluster's nodes and their states", _GROUP, partial(_show, "NODES"), ("n",)),
+    Command("cluster", "", "show this node's cluster state", _GROUP, partial(_show, "CLUSTER")),
     Command("quorum", "", "show ranks and whether this node has a quorum", _GROUP, quorum),
     Command("status", "", "show connection, cluster and quorum status", _GROUP, status),
     Command("scatter", "[TABLES] [to NODES]", "push changes of DISTRIBUTED tables", _GROUP, scatter, (), "table"),

@@ -13,7 +13,7 @@ from typing import Any
 from exdbsql.common.result import Result
 from exdbsql.shell.commands.registry import Command
 from exdbsql.shell.execution import executor
-from exdbsql.shell.execution.catalog import column_of, quoted_name
+from exdbsql.shell.execution.catalog import column_of, quoted_name, values_of
 from exdbsql.shell.execution.context import CommandError, Context
 from exdbsql.shell.render.escaping import visible
 from exdbsql.shell.render.local_result import columns
@@ -157,7 +157,7 @@ def describe(context: Context, argument: str) -> None:
     known: list[str] = []
     for kind in _KINDS:
         listed = executor.execute(context, kind.listing)
-        names = _names(listed, kind.name)
+        names = values_of(listed, kind.name)
         found = _matching(context, names, argument)
         for name in found if kind in (_TABLES, _VIEWS) else ():
             _describe_relation(context, kind, name, listed)
@@ -166,7 +166,7 @@ def describe(context: Context, argument: str) -> None:
         if found:
             return
         known += names
-    composites = _matching(context, _names(executor.execute(context, _COMPOSITES), "type"), argument)
+    composites = _matching(context, values_of(executor.execute(context, _COMPOSITES), "type"), argument)
     for name in composites:
         context.output.line(f'Composite type "{name}"')
         executor.show_rows(
@@ -204,8 +204,8 @@ def show_sql(context: Context, argument: str) -> None:
     """``\\sql NAME``"""
     if not argument:
         raise CommandError("\\sql takes the name of a table or view")
-    tables = _names(executor.execute(context, _TABLES.listing), "table")
-    views = _names(executor.execute(context, _VIEWS.listing), "view")
+    tables = values_of(executor.execute(context, _TABLES.listing), "table")
+    views = values_of(executor.execute(context, _VIEWS.listing), "view")
     texts = [
         str(executor.execute(context, f"SHOW CREATE TABLE {_sql_name(context, n)}").rows[0][-1])
         for n in _matching(context, tables, argument)
@@ -232,11 +232,6 @@ def _sql_name(context: Context, name: str) -> str:
     return quoted_name(name)
 
 
-def _names(result: Result, what: str) -> list[str]:
-    place = column_of(result, what)
-    return [str(row[place]) for row in result.rows]
-
-
 def _matching(context: Context, names: list[str], pattern: str) -> list[str]:
     """The listed names that fit a pattern, which may name a schema."""
     places = context.link.execute(_PLACES).rows if _QUALIFIED.fullmatch(pattern) else ()
@@ -259,7 +254,7 @@ def _fits(pattern: str, name: str) -> bool:
 
 def _matching_rows(context: Context, listed: Result, kind: _Kind, pattern: str) -> list[tuple[Any, ...]]:
     """Return the rows of a listing whose name fits. A pattern that fits none is an error."""
-    place, names = column_of(listed, kind.name), _names(listed, kind.name)
+    place, names = column_of(listed, kind.name), values_of(listed, kind.name)
     wanted = set(_matching(context, names, pattern or "*"))
     rows = [row for row in listed.rows if row[place] in wanted]
     if pattern and not rows:

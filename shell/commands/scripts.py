@@ -56,7 +56,7 @@ def inputs(lines: Iterable[str], unfinished: Callable[[], str] = str) -> Iterato
             started = counted.number
         gathered.append(line)
         unscanned.append(line)
-        if not _may_end(line):
+        if ";" not in line and command_place(line) is None:
             continue
         text = "".join(unscanned)
         last = None
@@ -80,10 +80,6 @@ def _input(text: str, line: int) -> ScriptInput:
     """The input for a text that begins at `line`. Comments before its first token do not count."""
     first = next(scan(text), None)
     return ScriptInput(text, line + len(re.findall(r"\r\n?|\n", text[: first.start if first else 0])))
-
-
-def _may_end(line: str) -> bool:
-    return ";" in line or command_place(line) is not None
 
 
 def run_lines(

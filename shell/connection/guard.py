@@ -4,7 +4,7 @@ These checks prevent mistakes and are not a security boundary: they inspect keyw
 uses an allowlist, so it refuses unknown statements.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import takewhile
 
 from exdbsql.schema import sqlstate as states
@@ -61,30 +61,24 @@ def question_before(sql: str, *, in_transaction: bool = False) -> str | None:
         return "FORCE RECOVERY continues without the other nodes: commits that only they have are lost."
     if [word.upper for word in tokens[:4]] == ["ALTER", "CLUSTER", "REMOVE", "NODE"] and len(tokens) > 4:
         return f"Node {tokens[4].text} will be removed from the cluster. Do this only if it will not return."
-    if first in ("UPDATE", "DELETE") and not _has_where(tokens):
+    if first in ("UPDATE", "DELETE") and not any(word.upper == "WHERE" for word in _outermost(tokens)):
         what = "changes" if first == "UPDATE" else "removes"
         return f"{first} without WHERE {what} every row of {_table_named(tokens)}."
     return None
 
 
-def _has_where(tokens: Sequence[Word]) -> bool:
-    """Whether a WHERE stands outside parentheses: one in a subquery does not restrict the statement."""
+def _outermost(tokens: Iterable[Word]) -> Iterator[Word]:
+    """The names outside parentheses. A WHERE in a subquery does not restrict the statement."""
     depth = 0
     for word in tokens:
         depth += {"(": 1, ")": -1}.get(word.text, 0)
-        if depth == 0 and word.kind == "name" and word.upper == "WHERE":
-            return True
-    return False
+        if depth == 0 and word.kind in ("name", "quoted"):
+            yield word
 
 
 def _names_dropped(tokens: Sequence[Word]) -> list[str]:
-    skipped = {"IF", "EXISTS", "CASCADE", "RESTRICT"}
-    names, depth = [], 0
-    for word in takewhile(lambda word: word.upper != "ON", tokens[2:]):
-        depth += {"(": 1, ")": -1}.get(word.text, 0)
-        if depth == 0 and word.kind in ("name", "quoted") and word.upper not in skipped:
-            names.append(unquoted(word))
-    return names
+    names = _outermost(takewhile(lambda word: word.upper != "ON", tokens[2:]))
+    return [unquoted(word) for word in names if word.upper not in ("IF", "EXISTS", "CASCADE", "RESTRICT")]
 
 
 def _table_named(tokens: Sequence[Word]) -> str:

@@ -44,7 +44,8 @@ class ShellCompleter(Completer):
             return
         text = open_body(text) or text
         if text.strip() and not inside_literal(text):
-            yield from self._in_sql(text, following_words(document.text_after_cursor))
+            # The tables of a SELECT list are named behind the cursor.
+            yield from self._in_sql(text, one_statement(words(document.text_after_cursor)))
 
     def _in_command(self, text: str, document: Document, event: CompleteEvent) -> Iterator[Completion]:
         name, space, argument = text[1:].partition(" ")
@@ -95,7 +96,7 @@ class ShellCompleter(Completer):
         return ()
 
     def _in_sql(self, text: str, behind: Sequence[Word]) -> Iterator[Completion]:
-        statement = current_statement(list(words(text)))
+        statement = one_statement(reversed(list(words(text))))[::-1]
         typed = ""
         if (
             statement
@@ -115,17 +116,9 @@ class ShellCompleter(Completer):
             yield from _completions(typed, candidates, kind)
 
 
-def current_statement(tokens: list[Word]) -> list[Word]:
-    """The tokens after the last semicolon."""
-    for i in range(len(tokens) - 1, -1, -1):
-        if tokens[i].text == ";" and tokens[i].kind == "other":
-            return tokens[i + 1 :]
-    return tokens
-
-
-def following_words(text: str) -> list[Word]:
-    """The rest of the statement behind the cursor: the tables of a SELECT list are named there."""
-    return list(takewhile(lambda word: word.text != ";", words(text)))
+def one_statement(tokens: Iterable[Word]) -> list[Word]:
+    """The tokens before the first semicolon."""
+    return list(takewhile(lambda word: word.text != ";", tokens))
 
 
 def tables_named(tokens: Sequence[Word], catalog: Catalog) -> dict[str, str]:

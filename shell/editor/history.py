@@ -6,7 +6,7 @@ Statements that carry a password are never written. The file is cut to the size 
 import os
 import re
 from collections.abc import Iterable
-from itertools import islice
+from contextlib import suppress
 from pathlib import Path
 
 from prompt_toolkit.history import FileHistory
@@ -31,12 +31,9 @@ class ShellHistory(FileHistory):
 
     def store_string(self, string: str) -> None:
         """Append an entry, unless it is secret; a full disk does not stop the shell."""
-        if holds_secret(string):
-            return
-        try:
-            super().store_string(string)
-        except OSError:
-            return
+        if not holds_secret(string):
+            with suppress(OSError):
+                super().store_string(string)
 
     def append_string(self, string: str) -> None:
         """Remember an entry, unless it repeats the last one."""
@@ -50,8 +47,7 @@ class ShellHistory(FileHistory):
         os.close(os.open(self._path, os.O_CREAT | os.O_RDWR, 0o600))
         newest_first = list(super().load_history_strings())
         if len(newest_first) > size:
-            kept = list(islice(newest_first, size))
-            self._rewrite(reversed(kept))
+            self._rewrite(reversed(newest_first[:size]))
 
     def _rewrite(self, entries: Iterable[str]) -> None:
         fresh = self._path.with_suffix(".new")

@@ -35,10 +35,9 @@ def is_finished(text: str) -> bool:
     if is_blank(text) or registry.parse(text) is not None or command_place(text) is not None:
         return True
     try:
-        complete: bool = is_complete(text)
+        return is_complete(text)
     except Error:
         return True  # the database will say what is wrong with it
-    return complete
 
 
 def run_interactively(context: Context, dispatcher: Dispatcher, history_file: Path | None) -> int:
@@ -92,7 +91,8 @@ class _Loop:
                 if self._may_leave():
                     return 0
             except QuitRequest:
-                self._say_what_is_rolled_back()
+                if self._context.link.transaction_state in ("open", "failed"):
+                    self._context.output.complain("The open transaction is rolled back.")
                 return 0
 
     def _read(self) -> str:
@@ -108,10 +108,6 @@ class _Loop:
         if self._context.link.transaction_state not in ("open", "failed"):
             return True
         return _ask("A transaction is open, and leaving rolls it back. Leave?", at_end_of_input=True)
-
-    def _say_what_is_rolled_back(self) -> None:
-        if self._context.link.transaction_state in ("open", "failed"):
-            self._context.output.complain("The open transaction is rolled back.")
 
 
 def _ask(question: str, *, at_end_of_input: bool = False) -> bool:

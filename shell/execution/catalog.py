@@ -7,6 +7,7 @@ transaction, where it could hold a snapshot or abort the transaction. A stale ca
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import Any
 
 from exdbsql.common.result import Result
 from exdbsql.schema.errors import Error
@@ -45,7 +46,7 @@ def column_of(result: Result, name: str) -> int:
     return present.index(name)
 
 
-def values_of(result: Result, name: str) -> list[object]:
+def values_of(result: Result, name: str) -> list[Any]:
     """The values of one column."""
     place = column_of(result, name)
     return [row[place] for row in result.rows]

@@ -1,13 +1,12 @@
 """Chooses the target's names for the objects of a source, and prints them as SQL."""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Final
 
-from exdbsql.schema.lexer.identifiers import RESERVED_WORDS
+from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES, RESERVED_WORDS, fold
 from exdbsql.shell.importing.steps import Name, Omission
 
-MAX_NAME_BYTES: Final = 63
 SYSTEM_COLUMNS: Final = ("ctid", "xmin", "xmax", "cmin", "cmax", "tableoid")
 _PLAIN: Final = re.compile(r"[a-z_][a-z0-9_]*")
 
@@ -38,7 +37,7 @@ class Namespace:
     """Names that must differ: the columns of a table, or the tables, views and indexes of a schema."""
 
     def __init__(self, *, keep_case: bool, reserved: Iterable[str] = ()) -> None:
-        self._keep_case = keep_case
+        self._fold: Callable[[str], str] = str if keep_case else fold
         self._taken = set(reserved)
         self.omissions: list[Omission] = []
 
@@ -58,10 +57,6 @@ class Namespace:
     def add_index(self, table: str, name: str) -> str:
         """Takes a name for an index. The table's name is its prefix if `name` is taken."""
         return self.add(f"{table}_{name}" if self._fold(name) in self._taken else name)
-
-    def _fold(self, name: str) -> str:
-        """Folds as the target folds an unquoted identifier: only the letters of ASCII."""
-        return name if self._keep_case else name.encode().lower().decode()
 
 
 def _shorten(name: str, suffix: str) -> str:

@@ -15,7 +15,7 @@ class View(NamedTuple):
 
     source_name: str
     name: Name
-    query: str | Node
+    query: Node
     columns: Sequence[str] = ()  # as the source names them; by default, the query does
     suffix: str = ""  # such as " WITH CHECK OPTION"
 
@@ -28,12 +28,11 @@ def translate_views(
 
     def visit(view: View) -> Iterator[Definition | Omission]:
         try:
-            tree = translator.parse(view.query) if isinstance(view.query, str) else view.query
-            read = {table.name.lower() for table in tree.find_all(exp.Table)}
+            read = {table.name.lower() for table in view.query.find_all(exp.Table)}
             for name in list(pending):
                 if name.lower() in read and name in pending:
                     yield from visit(pending.pop(name))
-            yield from _translate(view._replace(query=tree), translator, Namespace(keep_case=keep_case))
+            yield from _translate(view, translator, Namespace(keep_case=keep_case))
         except UntranslatableError as error:
             yield omitted_view(view.source_name, error)
 
