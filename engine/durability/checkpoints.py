@@ -54,7 +54,8 @@ BRIEF: Final = 512 << 10
 _BRIEF_S: Final = 0.02
 """Narrow rows are slow to encode. Beyond a quarter of `BRIEF`, a brief call also ends after this much CPU time."""
 _LONGEST_PAUSE_S: Final = 0.25
-"""A commit in a cluster passes several brief calls. After one that exceeded `_BRIEF_S`, they pause for as long."""
+"""After a call that exceeded `_BRIEF_S`, brief calls pause for its duration, up to this limit. Otherwise a commit in
+a cluster would wait for several long calls."""
 
 _FEW_RESIDENT: Final = 16 * BRIEF
 """With fewer bytes of tables in memory, one brief call may make a checkpoint valid before the commit returns."""

@@ -283,7 +283,8 @@ class Dictionary(ABC):
     def difference(self, other: "Dictionary", sides: Sides = SIDES) -> list[str]:
         """One line for each difference from `other`. The list is empty if the digests are equal.
 
-        `sides` names the two dictionaries in those lines.
+        `sides` names the two dictionaries in those lines. What a start-up schema skips is not compared, so the list
+        can also be empty if the digests differ.
         """
         schemas = [f"schema {name} exists on one side only" for name in sorted(self.schemas ^ other.schemas)]
         changed = {one.name for one in {*self.extensions.values()} ^ {*other.extensions.values()}}

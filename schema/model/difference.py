@@ -67,7 +67,7 @@ def differences(mine: Definitions, theirs: Definitions, sides: Sides) -> list[st
 
 
 def _indexes(definitions: Definitions) -> dict[str, IndexDef]:
-    """A start-up schema may have lost the methods of its indexes, which change no result. Nor can it declare padding."""
+    """The indexes without their methods and key rules. A start-up schema may lose a method or the padding rule."""
 
     def declared(index: IndexDef) -> IndexDef:
         columns = tuple(replace(one, key_rule=None, ignores_padding=False) for one in index.columns)

@@ -2,7 +2,7 @@
 
 Keys that share a chain go on to share one. Their new link is an empty list until the commit fills it, so the work for
 each key can precede the commit. Pruning may shorten the chains meanwhile, but no other commit may change the keys.
-Nor may :mod:`.history` lengthen them. The journal of a staged batch detects the former, and prevents the latter.
+The journal of a staged batch detects such a commit. It also keeps :mod:`.history` from lengthening the chains.
 """
 
 from collections.abc import Collection

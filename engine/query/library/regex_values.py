@@ -15,8 +15,6 @@ from exdbsql.schema.memory.size_limits import SMALL, check_size, checked_join
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.array import Array
 
-_INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
-
 
 def expression(pattern: str, flags: str) -> Expression:
     """A pattern with PostgreSQL's flags."""
@@ -28,7 +26,7 @@ def expression(pattern: str, flags: str) -> Expression:
 
 @text_cache(64)
 def _options(flags: str) -> int:
-    return with_options(re.DOTALL, flags.replace("g", ""), _INVALID)
+    return with_options(re.DOTALL, flags.replace("g", ""), sqlstate.INVALID_PARAMETER_VALUE)
 
 
 _REPLACED: Final = re.compile(r"\\([0-9]|&|\\)")
