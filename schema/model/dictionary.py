@@ -280,18 +280,18 @@ class Dictionary(ABC):
         """The hexadecimal SHA-256 of the canonical DDL. It does not depend on IDs or the version."""
         return hashlib.sha256(self.to_sql().encode("utf-8", "surrogatepass")).hexdigest()
 
-    def difference(self, other: "Dictionary", sides: Sides = SIDES) -> list[str]:
+    def difference(self, other: "Dictionary", sides: Sides = SIDES, *, all_clauses: bool = False) -> list[str]:
         """One line for each difference from `other`. The list is empty if the digests are equal.
 
-        `sides` names the two dictionaries in those lines. What a start-up schema skips is not compared, so the list
-        can also be empty if the digests differ.
+        `sides` names the two dictionaries in those lines. The clauses that a start-up schema skips are compared only
+        with `all_clauses` or a publication, so the list can also be empty if the digests differ.
         """
         schemas = [f"schema {name} exists on one side only" for name in sorted(self.schemas ^ other.schemas)]
         changed = {one.name for one in {*self.extensions.values()} ^ {*other.extensions.values()}}
         schemas += [f"extension {name} differs, or exists on one side only" for name in sorted(changed)]
         entries = [one for one in changed_optional_entries(self, other) if OPTIONAL_PARTS[one[0]].is_definition]
         mine, theirs = self._definitions(), other._definitions()
-        if not self.publications:  # A start-up schema then skips some clauses, and must match a database that ran them.
+        if not (all_clauses or self.publications):  # A start-up schema must match a database that ran its statements.
             entries = [one for one in entries if one[0] != "replica_identities"]
             mine, theirs = mine.without_skipped_clauses(), theirs.without_skipped_clauses()
         schemas += [f"{described_entry(*entry)} differs, or exists on one side only" for entry in entries]
