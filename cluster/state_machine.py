@@ -48,44 +48,36 @@ class StateMachine(Protocol):
 
         A command that is void (a lost conflict, a broken constraint) returns the error as a value; it never raises.
         """
-        ...
 
     def use_level(self, level: int) -> None:
         """Set the feature level (:mod:`exdbsql.cluster.features`) that is active for the following commands."""
-        ...
 
     def snapshot(self) -> Iterator[bytes]:
         """The state at the last applied index as chunks of bounded size; later applies do not disturb the iteration."""
-        ...
 
     def local_snapshot(self) -> Iterator[bytes]:
         """Like `snapshot`, for this node's checkpoint. It may refer to local files, so it is never sent to a peer."""
-        ...
 
     def new_spool(self) -> Spool:
         """A spool for the chunks of an arriving snapshot. It changes no state, and `restore` takes what it gives.
 
         It may decode and store each chunk at once, and give only a reference to the result.
         """
-        ...
 
     def restore(self, chunks: Iterator[bytes]) -> None:
         """Replace the replicated state, and the certification memory (R3), by a snapshot's.
 
         Atomic: on error nothing changed.
         """
-        ...
 
     def dictionary_text(self) -> str:
         """The dictionary as canonical DDL text; nodes compare it when they meet."""
-        ...
 
     def dictionary_difference(self, other: str, sides: Sides) -> list[str]:
         """What differs between this dictionary and another node's text, a line each; empty when they agree.
 
         `sides`: where the two are, in words.
         """
-        ...
 
 
 Position = tuple[int, int | None]
@@ -131,25 +123,20 @@ class ExchangeStore(Protocol):
         Raises:
             ProgrammingError: a table is unknown or not DISTRIBUTED.
         """
-        ...
 
     def distributed_tables(self) -> dict[str, int]:
         """The ids of all DISTRIBUTED tables by name, in order of creation. Any thread may call."""
-        ...
 
     def count_unknown_to(self, table: str, vector: Vector, row_filter: str | None = None) -> int:
         """The number of rows and tombstones that `vector` does not cover. Any thread may call."""
-        ...
 
     def read_changes(
         self, wanted: Mapping[str, Vector], filters: Mapping[str, str]
     ) -> Generator[TableShipment | None, None, None]:
         """Yield the changes that each table's vector does not cover, from one snapshot. None means: ask again later."""
-        ...
 
     def is_confined(self, node_id: int) -> bool:
         """Whether a node is or was a confined site. `prepare` then judges its rows as its role's."""
-        ...
 
     def deliver(
         self,
@@ -159,27 +146,21 @@ class ExchangeStore(Protocol):
         keys_of: Callable[[str], Iterable[TableShipment] | None],
     ) -> Generator[TableShipment | None, None, None]:
         """Like `read_changes`, for a confined site. `keys_of` asks it to `read_keys`, and gives None until they are here."""
-        ...
 
     def read_keys(self, table: str) -> Generator[TableShipment | None, None, None]:
         """Like `read_changes`, for all keys and dots of a table, without rows."""
-        ...
 
     def map_on_disk(self, table: str, cost: int) -> ScratchMap | None:
         """Return an empty map on disk, or None if a shipment of `cost` narrow rows for this table stays in memory."""
-        ...
 
     def free_disk_bytes(self) -> int:
         """The free space for the maps of `map_on_disk`."""
-        ...
 
     def replaced(self, operation: str) -> dict[str, int]:
         """By table, the rows that a prepared operation replaces with writes to evicted keys, without the zeros."""
-        ...
 
     def progress(self, operation: str) -> Progress | None:
         """The progress of an operation between `prepare` and the end of `finish`. Any thread may call."""
-        ...
 
     def prepare(
         self, operation: str, shipped: Sequence[tuple[int, Iterable[TableShipment]]], keep: str | None
@@ -201,7 +182,6 @@ class ExchangeStore(Protocol):
                 node. The table has another form here.
             IntegrityError: a row would break a constraint here.
         """
-        ...
 
     def keep(self, operation: str) -> Steps[bool]:
         """Make a prepared operation durable, on a durable node, before it is acknowledged to its origin.
@@ -212,14 +192,12 @@ class ExchangeStore(Protocol):
         Raises:
             OperationalError: the disk refuses.
         """
-        ...
 
     def kept(self) -> Mapping[str, int]:
         """The operations that are prepared here and will be in the node's next incarnation, and the origin of each.
 
         None in memory.
         """
-        ...
 
     def finish(self, operation: str, commit: bool) -> Steps[None]:
         """The verdict for a prepared operation: apply its rows, visible all at once, and merge the vectors, or drop it.
@@ -228,19 +206,15 @@ class ExchangeStore(Protocol):
         Raises:
             OperationalError: the disk refuses the rows. What is kept stays prepared.
         """
-        ...
 
     def free_garbage(self) -> None:
         """Free a part of the memory that finished operations have left. Called ten times a second."""
-        ...
 
     def has_tombstones(self, table: str) -> bool:
         """Whether deleted rows of a table are remembered. Cheap."""
-        ...
 
     def inventories(self, tables: Sequence[str]) -> Steps[dict[str, Inventory]]:
         """What this node has of each table, as of the last step. Raises as `vectors`."""
-        ...
 
     def sweep(
         self, table: str, asked_at: Vector, members: Mapping[int, Inventory | None], neighbours: Collection[int]
@@ -253,20 +227,16 @@ class ExchangeStore(Protocol):
             members: the answer of every other member, or None.
             neighbours: the members that this node keeps links with.
         """
-        ...
 
     @property
     def is_durable(self) -> bool:
         """Whether the rows survive a restart."""
-        ...
 
     def sync_receipts(self, needs_disk: bool) -> None:
         """Make the inventories durable before another node evicts rows. Raises an Error if that is impossible."""
-        ...
 
     def quarantined(self, operation: str) -> dict[str, int]:
         """By table, the changes that a prepared operation sets aside, without the zeros."""
-        ...
 
     def prepare_quarantined(
         self,
@@ -279,7 +249,6 @@ class ExchangeStore(Protocol):
 
         The steps count by table the changes that will leave the quarantine, and those that stay.
         """
-        ...
 
     def plan_eviction(
         self, conditions: Mapping[str, Condition | None]
@@ -288,4 +257,3 @@ class ExchangeStore(Protocol):
 
         The result takes the inventories of the receivers, evicts, and counts the evicted and the kept rows by table.
         """
-        ...

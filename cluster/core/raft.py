@@ -100,15 +100,12 @@ class SnapshotPort(Protocol):
 
     def pieces(self) -> Iterator[bytes]:
         """The state at the applied index, in bounded pieces; later applies do not disturb it."""
-        ...
 
     def new_spool(self) -> Spool:
         """A spool that collects the argument of `install`."""
-        ...
 
     def install(self, pieces: Iterable[bytes], log_index: int) -> None:
         """Replace the state; atomic. May raise any Error."""
-        ...
 
 
 class Core:

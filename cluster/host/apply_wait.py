@@ -22,11 +22,9 @@ class ApplyWaitHost(Protocol):
 
     def send_control(self, node_id: int, frame: Frame) -> bool:
         """Send over the control connection; False if the node is not connected."""
-        ...
 
     def applied(self) -> int:
         """The log position up to which this node has applied."""
-        ...
 
 
 class ApplyWait:

@@ -22,11 +22,9 @@ class PeerService(Protocol):
 
     def answer(self, node_id: int, arguments: list[Any]) -> Any:
         """Return the result without waiting, or raise an Error."""
-        ...
 
     def peer_lost(self, node_id: int) -> None:
         """Release what is held for a node."""
-        ...
 
 
 class PeerCalls:

@@ -70,11 +70,9 @@ class ReadyLoopOwner(Protocol):
 
     def finish(self, failure: Error | None = None) -> None:
         """Stop the runtime soon."""
-        ...
 
     def take_events(self, events: Sequence[core_ready.Event]) -> None:
         """Handle the replica's events in the listener thread."""
-        ...
 
 
 class ReadyLoop:

@@ -30,44 +30,35 @@ class LogDisk(Protocol):
 
     def read(self) -> Saved | None:
         """What is saved; None: nothing. Called once, before the replica is made."""
-        ...
 
     def save(self, save: Save) -> None:
         """Write and sync; returns when it is on the disk."""
-        ...
 
     @property
     def wants_checkpoint(self) -> bool:
         """Whether so much was saved since the last one that another is worth it. Cheap."""
-        ...
 
     @property
     def is_checkpointing(self) -> bool:
         """Whether a checkpoint is under way. Cheap."""
-        ...
 
     def begin_checkpoint(self, checkpoint: Checkpoint) -> None:
         """Start a checkpoint, which later calls of `save` and `work` write incrementally.
 
         Earlier saves must be kept until it is durable.
         """
-        ...
 
     def work(self) -> None:
         """Go on with a checkpoint that is under way, by a bounded piece of it. Called at ticks."""
-        ...
 
     def end(self, checkpoint: Callable[[], Checkpoint | None]) -> None:
         """At a clean shutdown, write a last checkpoint if one is needed."""
-        ...
 
     def make_room(self) -> None:
         """Free some reserved space, because the membership file does not fit."""
-        ...
 
     def erase(self) -> None:
         """Delete the saved log after the node has left its cluster."""
-        ...
 
 
 def replay(state: SnapshotData | None, saves: Iterable[Save], new_spool: Callable[[], Spool] = list) -> Saved | None:

@@ -57,7 +57,6 @@ class Awaited(Protocol):
     @property
     def done(self) -> bool:
         """Whether the result is available. The code that sets it must then call the watcher."""
-        ...
 
 
 class Fiber(greenlet):

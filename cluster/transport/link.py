@@ -110,15 +110,12 @@ class LinkOwner(Protocol):
 
     def link_opened(self, link: "Link") -> None:
         """The connection is there; nothing was heard yet."""
-        ...
 
     def frame_received(self, link: "Link", frame: Frame) -> None:
         """One frame that is neither ping nor pong. May raise ProtocolError, which closes the link."""
-        ...
 
     def link_closed(self, link: "Link") -> None:
         """The connection is gone; called once."""
-        ...
 
 
 class Link(asyncio.Protocol):

@@ -14,7 +14,6 @@ class Acceptor(Protocol):
 
     def close(self) -> None:
         """Stop accepting connections."""
-        ...
 
 
 class Network(Protocol):
@@ -25,24 +24,18 @@ class Network(Protocol):
         """Whether connections are plain sockets, which the event loop may read and write without asyncio
         (``cluster/threads/event_loop.py``).
         """
-        ...
 
     async def listen(self, make: Callable[[], asyncio.Protocol], addr: str) -> Acceptor:
         """Accept connections at the node's own address; `make` is called for each. Raises OSError."""
-        ...
 
     async def dial(self, make: Callable[[], Any], addr: str) -> Any:
         """Connect to an address; what `make` gave for it. Raises OSError, TimeoutError."""
-        ...
 
     def leads_to(self, addr: str) -> bool:
         """Whether an address that another node told can be dialled."""
-        ...
 
     def refusal(self, transport: asyncio.BaseTransport) -> str:
         """What is wrong with the other end of a new connection, or ""."""
-        ...
 
     async def finish(self) -> None:
         """Release the network after all connections are closed."""
-        ...

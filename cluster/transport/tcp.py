@@ -98,27 +98,21 @@ class AdmissionPolicy(Protocol):
 
     def own_hello(self, channel: str) -> Hello:
         """Return this node's current hello."""
-        ...
 
     def judge(self, hello: Hello) -> Refusal | None:
         """Return the refusal for a peer, or None to admit it."""
-        ...
 
     def judge_key(self, node_id: int, site_key: str | None) -> Refusal | None:
         """Return the refusal for a peer that has this key as a confined site, or that claims to be trusted."""
-        ...
 
     def budget_of(self, site: int) -> Budget:
         """The traffic that a confined site has left."""
-        ...
 
     def admitted(self, hello: Hello) -> None:
         """A peer has passed the handshake, in one direction."""
-        ...
 
     def refused(self, refusal: Refusal) -> None:
         """A peer did not let this node in."""
-        ...
 
 
 class TransportOwner(Protocol):
@@ -126,27 +120,21 @@ class TransportOwner(Protocol):
 
     def peer_up(self, node_id: int, incarnation: int) -> None:
         """Handle a newly connected peer."""
-        ...
 
     def peer_down(self, node_id: int) -> None:
         """Handle a disconnected peer."""
-        ...
 
     def bulk_down(self, node_id: int) -> None:
         """A bulk connection broke: frames on it may be lost."""
-        ...
 
     def received(self, node_id: int, frame: Frame) -> None:
         """A frame of a peer. May raise ProtocolError, which closes the connection."""
-        ...
 
     def members_frame(self) -> Frame:
         """The MEMBERS frame that answers a discovery request."""
-        ...
 
     def definitions(self) -> bytes | None:
         """The cluster's encoded definitions, or None if this node is not ready."""
-        ...
 
 
 class TcpTransport:

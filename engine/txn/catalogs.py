@@ -183,7 +183,6 @@ class CatalogWithForeignKeys(Catalog, Protocol):
     @property
     def links(self) -> ForeignKeyGraph:
         """The foreign keys between the tables."""
-        ...
 
 
 def no_temporary_tables(permanent: Dictionary) -> PrivateCatalog:

@@ -114,11 +114,9 @@ class Variables(Protocol):
 
     def named(self, parts: Sequence[str]) -> tuple[Variable, int] | None:
         """The variable that a dotted name begins with, and the number of parts that name it."""
-        ...
 
     def numbered(self, number: int) -> Variable | None:
         """The variable ``$number``."""
-        ...
 
     def check_text(self, dictionary: Dictionary) -> None:
         """Raise an error if the statement's text may mean something else in a dictionary."""
@@ -144,11 +142,9 @@ class NestedStatement(Protocol):
 
     def revalidate(self) -> bool:
         """Release former catalogs. Return whether it has a plan that is valid for the session's definitions and path."""
-        ...
 
     def run(self, txn: "Transaction", values: tuple[Any, ...]) -> list[Row] | int:
         """Return the rows, or else the number of changed rows."""
-        ...
 
 
 class RoutineHost(Protocol):
@@ -162,35 +158,27 @@ class RoutineHost(Protocol):
 
     def function(self, call: RoutineCall) -> RoutineFunction:
         """The compiled routine, with its SET clauses, its role and the depth limit. The caller handles STRICT."""
-        ...
 
     def trigger(self, call: TriggerCall, transition_tables: Mapping[str, Sequence[Row]]) -> TriggerFunction:
         """The compiled function of a trigger, as in `function`."""
-        ...
 
     def in_series(self, txn: "Transaction", work: Callable[["Transaction"], None]) -> None:
         """Run `work`, which only calls routines. The running statement is suspended once for all of them."""
-        ...
 
     def call(self, txn: "Transaction", call: RoutineCall, inputs: Sequence[Any]) -> Any:
         """Run the procedure of a CALL."""
-        ...
 
     def do(self, txn: "Transaction", body: str) -> None:
         """Run the block of a DO."""
-        ...
 
     def names(self) -> Names:
         """The session's definitions and search path."""
-        ...
 
     def transaction(self, txn: "Transaction") -> "Transaction":
         """The transaction in which a routine goes on after a CALL, DO or SET TRANSACTION, which may have ended `txn`."""
-        ...
 
     def shared(self, key: Hashable, size_bytes: int, compiled: Callable[[Names], T]) -> T:
         """Compile code that refers to no session, unless a session with the same role and search path has done so."""
-        ...
 
     def prepare(
         self,
@@ -206,30 +194,24 @@ class RoutineHost(Protocol):
         `read_only` applies to routines that are not volatile. `results` are the types for a query's untyped literals.
         `is_dynamic` marks a statement of EXECUTE.
         """
-        ...
 
     def caught(self, problem: BaseException) -> Error | None:
         """The error that an exception handler may see, or None if the exception must pass."""
-        ...
 
     def loop_rows(self, txn: "Transaction", statement: NestedStatement, values: tuple[Any, ...]) -> Iterable[Row] | int:
         """Like `NestedStatement.run`, but a query runs on demand. A result without rows is false."""
-        ...
 
     def end_loop(self) -> None:
         """End the innermost loop of `loop_rows`. So does the end of its routine or exception block."""
-        ...
 
     def loop_over(self, name: str) -> AbstractContextManager[None]:
         """Keep a cursor open during a loop, even beyond COMMIT and ROLLBACK. Close it afterwards."""
-        ...
 
     def release_tables(self) -> None:
         """Before DDL, complete the open queries that have no effects."""
 
     def fetched_tables(self) -> Iterable[str]:
         """The tables of the unfinished queries that cursors and loops run on demand."""
-        ...
 
     def open_cursor(
         self,
@@ -240,36 +222,27 @@ class RoutineHost(Protocol):
         scroll: bool | None,
     ) -> str:
         """Open a cursor of the session, and return its name."""
-        ...
 
     def fetch(self, txn: "Transaction", name: str, direction: str, count: int | None) -> tuple[Shape, list[Row]]:
         """Move a cursor "forward", "backward", "absolute" or "relative". A count of None means ALL."""
-        ...
 
     def move(self, txn: "Transaction", name: str, direction: str, count: int | None) -> int:
         """Like `fetch`, but only count the rows."""
-        ...
 
     def current_key(self, txn: "Transaction", name: str, table: str, changes_key: bool) -> tuple[Any, ...]:
         """The primary key or the ``ctid`` of the row of a table that a cursor is on."""
-        ...
 
     def close_cursor(self, name: str) -> None:
         """Close a cursor of the session."""
-        ...
 
     def notice(self, notice: Notice) -> None:
         """Send a message to the client, once even if the statement runs again."""
-        ...
 
     def begin_subtransaction(self, txn: "Transaction") -> Any:
         """Return a mark for `end_subtransaction`."""
-        ...
 
     def end_subtransaction(self, txn: "Transaction", mark: Any, *, undo: bool) -> None:
         """Keep or undo the writes, DDL, settings, notifications and trigger events since the mark."""
-        ...
 
     def end_transaction(self, *, commit: bool, chain: bool) -> "Transaction":
         """COMMIT or ROLLBACK in a procedure or DO block. Return the next transaction, or raise 2D000."""
-        ...

@@ -60,11 +60,9 @@ class SequenceLog(Protocol):
 
     def take(self, sequence_id: int, number: int) -> tuple[range, object]:
         """The next values, at most `number`, and the sequence's generation when the entry was applied."""
-        ...
 
     def set(self, sequence_id: int, upcoming: int, increment: int | None) -> None:
         """Set the next value of the sequence. `increment` is its distance from the last value, if known."""
-        ...
 
 
 class NodeRanges(Protocol):

@@ -20,7 +20,6 @@ class Forkable(Protocol):
 
     def after_fork(self) -> None:
         """In the child: close without a word."""
-        ...
 
 
 class _Process:

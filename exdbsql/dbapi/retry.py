@@ -40,28 +40,22 @@ class Transactional(Protocol):
     @property
     def autocommit(self) -> bool:
         """Whether each statement is a transaction of its own."""
-        ...
 
     @property
     def transaction_state(self) -> str:
         """ "idle", "open", "failed" or "disconnected"."""
-        ...
 
     def execute(self, sql: str) -> object:
         """Run a statement."""
-        ...
 
     def commit(self) -> None:
         """Commit it."""
-        ...
 
     def rollback(self) -> None:
         """Roll it back."""
-        ...
 
     def transaction_status(self, transaction_id: str) -> str:
         """ "committed", "void" or "unknown"."""
-        ...
 
 
 def pauses(count: int, first_s: float, longest_s: float) -> Iterator[float]:

@@ -66,16 +66,13 @@ class Sending(Protocol):
     @property
     def done(self) -> bool:
         """Whether it has its outcome."""
-        ...
 
     def wait(self, timeout_s: float | None = None) -> bool:
         """Wait for its outcome."""
-        ...
 
     @property
     def result(self) -> object:
         """What applying it gave, or an error."""
-        ...
 
 
 class Sender(Protocol):

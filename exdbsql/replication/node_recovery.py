@@ -49,23 +49,18 @@ class Joined(Protocol):
     @property
     def keeps_rows(self) -> bool:
         """Whether node-local rows are waiting for their tables."""
-        ...
 
     def save_kept_rows(self) -> None:
         """Save those rows to a script."""
-        ...
 
     def expect(self, token: bytes, prepared: PreparedCommit) -> None:
         """Register an in-doubt commit of an earlier incarnation."""
-        ...
 
     def drop(self, token: bytes) -> None:
         """Discard an aborted commit."""
-        ...
 
     def with_local_writes(self) -> Iterable[tuple[bytes, PreparedCommit]]:
         """Return the pending commits with node-local writes or stored reads, by token."""
-        ...
 
 
 class NodeRecovery:

@@ -46,11 +46,9 @@ class AppliedLog(Protocol):
     @property
     def position(self) -> int:
         """How far it has applied the log."""
-        ...
 
     def rehearse(self, plan: bytes, rehearsal: Rehearsal) -> None:
         """Ask `rehearsal` for all that a plan needs."""
-        ...
 
 
 @dataclass(slots=True)

@@ -32,7 +32,6 @@ class Composite(Protocol):
 
     def containers(self) -> list[Any]:
         """Return its dicts and lists, or none if they are small."""
-        ...
 
 
 Contents = dict[Any, Any] | Composite

@@ -28,23 +28,18 @@ class Types(Protocol):
 
     def named(self, text: str) -> SqlType:
         """The type or domain that a text names."""
-        ...
 
     def of_column(self, parts: Sequence[str]) -> Attribute:
         """``table.column%TYPE``."""
-        ...
 
     def of_row(self, parts: Sequence[str]) -> SqlType:
         """``table%ROWTYPE``."""
-        ...
 
     def is_pseudo(self, declared: SqlType) -> bool:
         """Whether no variable can have this type."""
-        ...
 
     def collation(self, parts: Sequence[str]) -> str:
         """The stored name of a collation, which must exist."""
-        ...
 
 
 class Heading(NamedTuple):

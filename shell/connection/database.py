@@ -31,7 +31,6 @@ class Connection(Protocol):
     @property
     def transaction_state(self) -> str:
         """ "idle", "open", "failed" or "disconnected"."""
-        ...
 
     @property
     def target_description(self) -> tuple[str, int | None]: ...

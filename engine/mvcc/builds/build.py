@@ -22,15 +22,12 @@ class Source(Protocol):
 
     def rows_at(self) -> Rows:
         """Return the present rows, which later changes do not affect."""
-        ...
 
     def followed(self) -> Any:
         """Return the object whose changes a journal records. In memory, it is the mapping of the rows."""
-        ...
 
     def new_journal(self) -> Journal:
         """Record the changes from now on, for as long as the result is referenced."""
-        ...
 
 
 @lazy_dataclass()

@@ -20,11 +20,9 @@ class Values(Protocol):
 
     def chunks(self) -> list[bytes]:
         """Return the chunks so far."""
-        ...
 
     def extend(self, known: int, chunks: list[bytes]) -> Collection[Key]:
         """Add those of `chunks` that it lacks, and return the keys in the chunks after the first `known`."""
-        ...
 
 
 @lazy_dataclass(frozen=True)

@@ -27,21 +27,17 @@ class Catalog(Protocol):
     @property
     def dictionary(self) -> Dictionary:
         """The current definitions here."""
-        ...
 
     @property
     def tables(self) -> Mapping[str, StoredTable]:
         """The tables by name; replaced, never changed."""
-        ...
 
     def table(self, name: str) -> StoredTable:
         """The table of that name; ProgrammingError 42P01 if there is none."""
-        ...
 
     @property
     def in_force(self) -> "Catalog | None":
         """Dictionary and tables as one value, which never changes; None while DDL replaces them, then another one."""
-        ...
 
 
 @lazy_dataclass(frozen=True, eq=False)
