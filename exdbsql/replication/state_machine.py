@@ -487,10 +487,10 @@ class ReplicatedStateMachine:
 
     def dictionary_difference(self, other: str, sides: Sides) -> list[str]:
         """What differs between this dictionary and another node's text, a line each."""
-        is_founding = not self._engine.applied_position  # No snapshot could yet give both nodes the same definitions.
+        may_found = not self._engine.applied_position  # Founders that differ would wait for a snapshot forever.
         try:
             theirs = with_room(partial(_dictionary_of, other))
-            return self._engine.dictionary.difference(theirs, sides, all_clauses=is_founding)
+            return self._engine.dictionary.difference(theirs, sides, all_clauses=may_found)
         except Error as error:
             return [f"the other node's dictionary cannot be read: {error.message}"]
 
