@@ -8,6 +8,7 @@ position it saw. A standalone database never advances the position.
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
+from time import monotonic
 from typing import Final
 from weakref import ref
 
@@ -75,6 +76,7 @@ class EngineState:
         tables_by_id: those and the system tables.
         in_force: `dictionary` and `tables` as one value; None while DDL replaces them and the indexes.
         name: the result of current_database().
+        created_at: the time of `monotonic` before its first table was made.
         links: the foreign keys, replaced together with `tables`.
         code: the generated constraint checks, replaced together with `tables`.
         sequences: the sequence positions.
@@ -138,6 +140,7 @@ class EngineState:
         debug: bool,
         settings: StorageSettings | None,
     ) -> None:
+        self.created_at = monotonic()
         self.dictionary = dictionary.new(next_table_id=dictionary.next_table_id)
         self.tables: PersistentMap[str, StoredTable] = PersistentMap()
         self.row_counts = RowCountsByDatabase()

@@ -110,5 +110,5 @@ class Reclaimer:
         self._release_plans()
         started = thread_time()
         if gc.isenabled():
-            collect_all()
+            collect_all(self._engine.created_at)
         self._collect_at = monotonic() + (thread_time() - started) * _PAUSE_PER_WORK

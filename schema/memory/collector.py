@@ -1,14 +1,18 @@
 """Keeps the full garbage collections of a server short. It also pauses collections while the engine is imported.
 
-A full collection stops all threads while it visits the imported modules and every entry of the large indexes. A thread
-of the server therefore runs the full collections, and freezes what has survived a slow one (`gc.freeze`). Later ones
-pass over it. A frozen cycle can become garbage, so one collection visits everything again after several freezes. It waits
-for a quick collection, because slow ones mean that a large statement is still gathering its rows.
+A full collection stops all threads while it visits the tracked objects. Most of them belong to the imported modules, so
+the server freezes these before it opens a database (`gc.freeze`). A thread then runs the full collections, and freezes
+what has survived a slow one too.
+
+Such a survivor can become garbage. Python can only thaw all frozen objects together, so from then on some collections
+visit the modules again. One does after several freezes. It waits for a quick collection, because slow ones mean that a
+large statement is still gathering its rows.
 """
 
 import gc
 from collections.abc import Iterator
 from contextlib import contextmanager
+from math import inf
 from time import monotonic, thread_time
 from typing import Final
 
@@ -16,6 +20,8 @@ from exdbsql.schema.threads.supervisor import Task
 from exdbsql.schema.threads.switch_interval import switch_interval
 
 SLOW_S: Final = 0.03
+FIRST_SLOW_S: Final = 0.1
+"""Replaces `SLOW_S` until a collection has been slow. A freeze makes thaws necessary, which take at least this long."""
 FREEZES_PER_THAW: Final = 4
 MOST_FREEZES: Final = 16
 PAUSE_PER_WORK: Final = 100
@@ -31,7 +37,8 @@ class Collector:
     def __init__(self) -> None:
         self._threshold = gc.get_threshold()[2]
         self._collect_at = self._thaw_at = 0.0
-        self._freezes, self._was_slow = 0, False
+        self._freezes, self._was_slow, self._slow_s = 0, False, FIRST_SLOW_S
+        self._freeze()
 
     def poll(self) -> float:
         """Collect after as many collections of the middle generation as Python would. Return the next pause."""
@@ -39,24 +46,25 @@ class Collector:
             self.collect()
         return POLL_S
 
-    def collect(self) -> None:
-        """Collect what is not frozen, or everything if that is due."""
-        if self._freezes >= (MOST_FREEZES if self._was_slow else FREEZES_PER_THAW) and monotonic() >= self._thaw_at:
-            self.collect_all()
+    def collect(self, made_since: float = inf) -> None:
+        """Collect what is not frozen. Thaw first if that is due, or if something newer than `made_since` is frozen."""
+        is_due = self._freezes >= (MOST_FREEZES if self._was_slow else FREEZES_PER_THAW)
+        if made_since <= self._frozen_at or (is_due and monotonic() >= self._thaw_at):
+            gc.unfreeze()
+            seconds = _timed_collection()
+            self._freeze()
+            self._freezes, self._thaw_at = 0, monotonic() + seconds * PAUSE_PER_WORK
             return
         seconds = _timed_collection()
-        self._collect_at = monotonic() + min(seconds, SLOW_S) * PAUSE_PER_WORK
-        self._was_slow = seconds >= SLOW_S
+        self._collect_at = monotonic() + min(seconds, self._slow_s) * PAUSE_PER_WORK
+        self._was_slow = seconds >= self._slow_s
         if self._was_slow:
-            self._freezes += 1
-            gc.freeze()
+            self._freezes, self._slow_s = self._freezes + 1, SLOW_S
+            self._freeze()
 
-    def collect_all(self) -> None:
-        """Collect everything, and freeze the survivors."""
-        gc.unfreeze()
-        seconds = _timed_collection()
+    def _freeze(self) -> None:
         gc.freeze()
-        self._freezes, self._thaw_at = 0, monotonic() + seconds * PAUSE_PER_WORK
+        self._frozen_at = monotonic()
 
 
 def _timed_collection() -> float:
@@ -76,7 +84,6 @@ def short_collections() -> Iterator[None]:
     collector = Collector()
     task = Task("collector", collector.poll)
     task.start(POLL_S)
-    gc.freeze()
     gc.set_threshold(young, middle, _NEVER)
     _running.append(collector)
     try:
@@ -88,10 +95,10 @@ def short_collections() -> Iterator[None]:
         gc.unfreeze()
 
 
-def collect_all() -> None:
-    """Run a full collection that includes what a server has frozen."""
+def collect_all(made_since: float) -> None:
+    """Run a full collection. It includes all objects that were made after a time of `monotonic`, also frozen ones."""
     if running := _running[:1]:
-        running[0].collect_all()
+        running[0].collect(made_since)
     else:
         gc.collect()
 

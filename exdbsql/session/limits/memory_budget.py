@@ -78,7 +78,7 @@ class MemoryBudget:
             if resident > self._full_bytes:
                 engine.forget_scans()
                 evict_caches()
-                collect_all()  # a dropped table is part of reference cycles
+                collect_all(engine.created_at)  # a dropped table is part of reference cycles
             release_free_memory()
             resident = resident_bytes()
             self._release_at = now + _RELEASE_PAUSE_S + (thread_time() - started) * _PAUSE_PER_WORK

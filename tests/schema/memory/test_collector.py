@@ -17,13 +17,27 @@ def frozen_garbage():
     return weakref.ref(cycle)
 
 before = gc.get_threshold()
-collector.SLOW_S, collector.PAUSE_PER_WORK, collector.POLL_S = 0, 0, 3600
+collector.FIRST_SLOW_S = collector.POLL_S = 3600
+collector.SLOW_S = collector.PAUSE_PER_WORK = 0
+early, began = Cycle(), time.monotonic()
+with collector.short_collections():
+    time.sleep(0.05)
+    opened, late = time.monotonic(), Cycle()
+    collector._running[0].collect()
+    early, late = weakref.ref(early), weakref.ref(late)
+    collector.collect_all(opened)
+    assert late() is None and early() is not None
+    collector.collect_all(began)
+    assert early() is None
+
+collector.FIRST_SLOW_S = 0
 with collector.short_collections():
     (running,) = collector._running
+    opened = time.monotonic()
     dead = frozen_garbage()
     gc.collect()
     assert dead() is not None
-    collector.collect_all()
+    collector.collect_all(opened)
     assert dead() is None
     dead = frozen_garbage()
     for _ in range(collector.MOST_FREEZES):
@@ -32,13 +46,13 @@ with collector.short_collections():
     assert dead() is None
     for _ in range(collector.FREEZES_PER_THAW):
         dead = frozen_garbage()
-    collector.SLOW_S = 3600
+    running._slow_s = 3600
     for _ in range(2):
         assert dead() is not None
         running.collect()
     assert dead() is None
 
-collector.POLL_S = 0.001
+collector.POLL_S, collector.FIRST_SLOW_S = 0.001, 3600
 with collector.short_collections():
     cycle = Cycle()
     gc.collect(1)
