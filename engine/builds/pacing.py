@@ -12,7 +12,7 @@ from exdbsql.schema.threads.preemption import give_way
 
 BUSY_S: Final = 0.5
 """The database counts as busy for this long after a commit."""
-LONGEST_PAUSE_S: Final = 0.02
+LONGEST_PAUSE_S: Final = 0.1
 """A longer step is followed by a longer pause. Otherwise each part of a commit would wait for another whole step."""
 
 

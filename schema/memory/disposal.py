@@ -34,7 +34,8 @@ class Composite(Protocol):
         """Return its dicts and lists, or none if they are small."""
 
 
-Contents = dict[Any, Any] | Composite
+Contents = dict[Any, Any] | list[Any] | Composite
+"""A list has several containers."""
 
 
 class Disposal:
@@ -82,7 +83,10 @@ def dispose_of(keys: set[Any]) -> None:
 
 
 def _large_containers(contents: Contents) -> list[Any]:
-    return [contents] * (len(contents) >= LARGE) if isinstance(contents, dict) else contents.containers()
+    if not isinstance(contents, (dict, list)):
+        return contents.containers()
+    containers = [contents] if isinstance(contents, dict) else list(contents)
+    return containers if sum(map(len, containers)) >= LARGE else []
 
 
 def _free(containers: list[Any]) -> None:

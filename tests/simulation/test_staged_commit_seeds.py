@@ -16,6 +16,7 @@ from exdbsql.cluster.features import STAGED_COMMITS
 from exdbsql.engine.builds.builder import Builds, Rehearsal
 from exdbsql.engine.ddl.rehearsal import rehearse_transaction
 from exdbsql.engine.ddl.resolution import resolve
+from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc import staged_batch
 from exdbsql.engine.mvcc.memory.staged_rows import StagedRows
 from exdbsql.engine.placement.settings import StorageSettings
@@ -352,6 +353,7 @@ def test_a_broken_rehearsal_is_found(monkeypatch, target, broken):
 def test_batches_in_memory_change_no_outcome(monkeypatch, seeds):
     applied, apply = [], StagedRows.apply
     monkeypatch.setattr("exdbsql.engine.mvcc.memory.staged_rows.MOST_IN_PLACE", 1)
+    monkeypatch.setattr(KeySpace.batches, "__defaults__", (b"", None, 3))
     monkeypatch.setattr(StagedRows, "apply", lambda *arguments: applied.append(1) or apply(*arguments))
     for seed in seeds:
         run_seed(seed, disks=seed % 2 == 1, **rehearsing(ResidentMachine))
@@ -364,6 +366,7 @@ def test_batches_in_memory_change_no_outcome(monkeypatch, seeds):
     [
         ("memory.staged_rows.StagedRows.holds", lambda *_: True),
         ("memory.staged_rows._IndexChange.compare", lambda *_: None),
+        ("memory.staged_rows._ListedMap.extend", lambda *_: None),
         ("memory.bulk_links.BulkLinks.apply", lambda *_: None),
     ],
 )

@@ -70,7 +70,7 @@ class MemoryRows(Storage):
         self._swept_floor = -1
         self._predecessor: MemoryRows | None = None
         self._deep: list[Key] = []
-        self._spent: list[tuple[int, list[Disposal]]] = []
+        self._spent: list[tuple[int, Disposal]] = []
 
     def _adopt_rows(self, rows: dict[Key, Row], size: int, disposal: Disposal | None = None) -> None:
         """Replace the rows. `disposal` is that of the rows' other owner."""

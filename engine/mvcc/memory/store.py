@@ -239,8 +239,8 @@ class MemoryStore(MemoryRows):
     def _lengthen_chains(self, version: int, keys: Mapping[Key, object], preimage: Preimage) -> None:
         """Store a preimage of many keys."""
         links = BulkLinks()
-        links.add(self, keys)
-        links.apply(self, version, preimage)
+        links.add(self, keys, preimage)
+        links.apply(self, version)
 
     # New definitions
 

@@ -58,6 +58,7 @@ def sessions(request, tmp_path, monkeypatch):
     if request.param == "rebuilt":
         monkeypatch.setattr(staged_rows, "MOST_IN_PLACE", 0)
     monkeypatch.setattr(staged_batch, "FEW_ROWS", 0)
+    monkeypatch.setattr(staged_rows, "BATCH_KEYS", 7)
     monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 50 if request.param == "disk" else 10)
     with closing(exdbsql.connect(tmp_path / "db")) as con, closing(exdbsql.connect(tmp_path / "db")) as other:
         con.autocommit = other.autocommit = True
@@ -474,7 +475,7 @@ def test_keys_with_different_chains_are_linked_ahead(sessions, commit, monkeypat
     locked = []
     monkeypatch.setattr(BulkLinks, "add", lambda *given: locked.append(engine.commit_lock.locked()) or add(*given))
     commit(RENAME, meanwhile)
-    assert locked == [False]
+    assert set(locked) == {False}
     for reader, rows in seen.items():
         assert engine.table("p").rows_at(reader.snapshot) == rows
         reader.end()
@@ -500,3 +501,32 @@ def test_the_history_before_a_truncation_is_not_restored_under_a_staged_batch(se
     assert store.rows_at(reader.snapshot) == rows
     assert served == [False]
     reader.end()
+
+
+@in_memory
+@pytest.mark.parametrize("is_followed", [False, True])
+def test_a_first_load_replaces_the_empty_dict_unless_a_build_follows_it(sessions, commit, is_followed):
+    con, reader = sessions
+    table = con.session.engine.table("c")
+    run(reader, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM c")
+    con.execute("DELETE FROM c")
+    empty, journal = table.followed(), is_followed and table.new_journal()
+    assert commit(LOAD) == 0
+    assert (table.followed() is empty) == is_followed
+    assert not journal or len(journal.former) == 100
+    run(con, "DELETE FROM c WHERE id = 7; INSERT INTO c VALUES (0, 2)")
+    assert con.execute("SELECT count(*), sum(p) FROM c").fetchone() == (100, 5045)
+    assert reader.execute("SELECT id, p FROM c").fetchall() == [(0, 1)]
+
+
+@in_memory
+def test_a_batch_does_not_fit_another_empty_table_with_old_versions(sessions):
+    """Its links were made for keys without chains."""
+    con, reader = sessions
+    run(con, "CREATE TABLE e (id int PRIMARY KEY); CREATE TABLE f (id int PRIMARY KEY)")
+    staged_for, other = map(con.session.engine.table, "ef")
+    batch = staged_rows.StagedRows(staged_for.storage, staged_for, [other.primary])
+    assert batch.changes_for(other) is not None
+    run(reader, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM f")
+    run(con, "INSERT INTO f VALUES (1); DELETE FROM f")
+    assert batch.changes_for(other) is None
