@@ -33,6 +33,10 @@ class Section(NamedTuple):
 
 
 STANDBYS = "pgbench.py --flush --nodes 3 --standbys 2 --clients 3 12"
+STALLS = (
+    "ddl_stalls.py --nodes 2 --disk --storage disk memory --memory 512MB --snapshot "
+    "--only update upsert enum backfill purge exchange"
+)
 BRIEFLY = "--scale 1 --rounds 1 --seconds 1"
 SECTIONS = {
     "pgbench": Section("pgbench.py", f"{BRIEFLY} --clients 8"),
@@ -51,6 +55,7 @@ SECTIONS = {
     "import": Section("importing.py", "--rows 2000 --rounds 1"),
     "disk": Section("disk.py", "--rows 20000 --scale 1 --rounds 1 --statement-rows 2000"),
     "billing": Section("billing.py", "--rows 2000"),
+    "stalls": Section(f"{STALLS} --rows 200000 --rounds 3", "--rows 2000 --rounds 1 --only purge"),
     "disk-cluster": Section("disk_cluster.py", "--megabytes 30 --scale 1"),
     "sites": Section("sites.py", "--sites 2 --history 200 --collected 2000 --idle-seconds 1"),
     "many-sites": Section("many_sites.py", "--sites 3 --seconds 1"),
