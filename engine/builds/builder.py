@@ -71,6 +71,7 @@ class Builds:
 
     Attributes:
         is_closed: whether rehearsals must stop.
+        is_busy: on a member, whether a thread has yet to finish or abandon the rehearsal.
         key: on the origin, the name of the commit's rehearsal, once that has begun.
         ahead: on the origin, the chunks of computed values that the log has already, by table id.
         segment: in a standalone database, the segment of the write-ahead log that has them.
@@ -82,7 +83,7 @@ class Builds:
     def __init__(self) -> None:
         self.lock = new_lock()
         self._handover = new_lock()
-        self.is_closed = False
+        self.is_closed = self.is_busy = False
         self.key = b""
         self.ahead: Mapping[int, list[bytes]] = {}
         self.segment = -1
@@ -243,7 +244,7 @@ class Rehearsal(Builder):
         pacing: Pacing | None = None,
     ) -> None:
         super().__init__()
-        self._builds, self._commit_lock, self._between_steps = builds, commit_lock, between_steps
+        self.builds, self._commit_lock, self._between_steps = builds, commit_lock, between_steps
         self._pacing = pacing
         self._used: list[_Kept] = []
         self.follow_others: Callable[[Rehearsal], None] = lambda _: None
@@ -256,7 +257,7 @@ class Rehearsal(Builder):
             self._after_step(subject, min(done, total), total, True)
 
     def _after_step(self, subject: str, done: int, total: int, pauses: bool) -> None:
-        self._builds.progress = subject, done, total
+        self.builds.progress = subject, done, total
         give_way()
         self._between_steps()
         if self._pacing is not None and pauses:
@@ -280,7 +281,7 @@ class Rehearsal(Builder):
                 return kept.build
 
     def _begun(self, make: Callable[[], Build], recipe: object, subject: str) -> _Kept:
-        builds = self._builds
+        builds = self.builds
         with self._commit_lock, builds.lock:
             self._check_open()
             kept = builds.find(recipe, fresh := make())
@@ -292,7 +293,7 @@ class Rehearsal(Builder):
 
     @in_own_context
     def _run_pass(self, kept: _Kept) -> None:
-        builds = self._builds
+        builds = self.builds
         with self._commit_lock, builds.lock:
             self._check_open()
             if not kept.is_usable:
@@ -307,5 +308,5 @@ class Rehearsal(Builder):
             self._after_step(kept.subject, kept.build.done, kept.build.total, kept not in self._used)
 
     def _check_open(self) -> None:
-        if self._builds.is_closed:
+        if self.builds.is_closed:
             raise AbandonedError

@@ -4,7 +4,7 @@ The origin polls each active member with peer calls, outside the log. A member t
 its plan and runs it in a thread. It then follows the commits until the entry claims the builds. The origin proposes the
 entry when all members that answer are ready. Lost members (R19) take no part. Nor do sites, whose links may be slow.
 
-Nothing here can change an outcome. A node that misses the rehearsal builds when it applies the entry.
+Nothing here can change an outcome. A node that misses the rehearsal runs it when the entry arrives.
 
 A member discards its builds when the origin says so, disconnects before they are finished, or is silent for 30 seconds.
 """
@@ -59,7 +59,6 @@ class _Job:
     starts_at: int
     ends_at: int | None = None
     polled: float = field(default_factory=monotonic)
-    is_ready: bool = False
     builds: Builds = field(default_factory=Builds)
 
 
@@ -82,11 +81,12 @@ class BuildService:
             case [str(kind), bytes(key), int(position), bytes(plan)] if kind == _START:
                 if key not in self._jobs:
                     job = self._jobs[key] = _Job(node_id, position)
+                    job.builds.is_busy = True
                     self._engine.rehearsals[key] = job.builds
                     try:
                         self._engine.supervisor.start("build", self._run, key, job, plan)
                     except RuntimeError:  # The entry builds what was not rehearsed.
-                        del self._jobs[key], self._engine.rehearsals[key]
+                        self._end(key, job)
                 return self._state(key)
             case [str(kind), bytes(key)] if kind == _POLL:
                 return self._state(key)
@@ -101,12 +101,12 @@ class BuildService:
         if job is None:
             return None
         job.polled = monotonic()
-        return [job.is_ready, *(job.builds.progress or ("", 0, 0))[1:]]
+        return [not job.builds.is_busy, *(job.builds.progress or ("", 0, 0))[1:]]
 
     def peer_lost(self, node_id: int) -> None:
         """Stop the node's unfinished rehearsals. The entry of a finished one may be on its way."""
         for job in list(self._jobs.values()):
-            if job.origin == node_id and not job.is_ready:
+            if job.origin == node_id and job.builds.is_busy:
                 job.builds.close()
         self._fallback.peer_lost(node_id)
 
@@ -131,7 +131,7 @@ class BuildService:
             self._applied.rehearse(plan, rehearsal)
             while True:
                 rehearsal.catch_up()
-                job.is_ready = True
+                job.builds.is_busy = False
                 sleep(POLL_S)
                 check_wanted()
         except AbandonedError:
@@ -139,9 +139,15 @@ class BuildService:
         except FAILURES as error:
             log.debug("a build for node %d failed: %s", job.origin, type(error).__name__)
         finally:
-            engine.rehearsals.pop(key, None)
+            self._end(key, job)
+
+    def _end(self, key: bytes, job: _Job) -> None:
+        self._engine.rehearsals.pop(key, None)
+        try:
             job.builds.close()
+        finally:
             del self._jobs[key]
+            job.builds.is_busy = False  # The entry may be waiting for this.
 
 
 @dataclass(slots=True)

@@ -6,7 +6,7 @@
 
 The plan of a staged commit (R17) follows its parts. It names the stage, and has the other writes.
 
-A site gets no plan, and rehearses when the entry arrives.
+A site gets no plan, and a sick node can miss it. Such a node rehearses when the entry arrives.
 
 A standalone database rehearses alone. If it is durable, the parts are records of its write-ahead log.
 """
@@ -221,8 +221,18 @@ def rehearse_plan(
 
 
 @contextmanager
-def rehearsed_entry(engine: Engine, resolved: ResolvedDdl | None, rows: WriteSet) -> Iterator[None]:
-    """Rehearse the committed entry that the block applies. Later entries wait meanwhile, but node-local commits do not."""
+def rehearsed_entry(
+    engine: Engine, resolved: ResolvedDdl | None, rows: WriteSet, announced: Builds | None
+) -> Iterator[None]:
+    """Finish the `announced` rehearsal of the entry that the block applies, or else rehearse that entry now.
+
+    Later entries wait meanwhile, but node-local commits do not.
+    """
+    while announced is not None and announced.is_busy:
+        sleep(POLL_S)
+    if announced is not None and not announced.is_closed:
+        yield
+        return
     with closing(Builds()) as builds:
         if resolved is not None:
             builds.on_close.append(partial(engine.rehearsals.pop, resolved.rehearsal, None))

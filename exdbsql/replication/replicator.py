@@ -158,7 +158,7 @@ class Replication:
         self._recovery = InDoubtRecovery(engine, self._kept, self._prepared, storage)
         self.log = ReplicatedStateMachine(engine, node_id, self._prepared, self._kept, storage)
         self.log.bound_chunks(max_rows, max_bytes)
-        self.log.stop_serving, self.log.is_site = self.diverged, hub_only
+        self.log.stop_serving = self.diverged
         self._stages = StageSender(self.log)
         self._relay = NotificationRelay(self.log)
         self.log.broker.relay = self._relay_notifications

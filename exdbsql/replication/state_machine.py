@@ -26,7 +26,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from typing import Any, Final
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, WeakValueDictionary
 
 from exdbsql.cluster.core.repair import DamagedStateError
 from exdbsql.cluster.features import COLUMN_BATCHES, ENTRY_INDEX_KEYS, LEVEL_3_DDL
@@ -99,7 +99,6 @@ class ReplicatedStateMachine:
     Attributes:
         starting: the storage during recovery, then None.
         level: the feature level at the applied position.
-        is_site: whether the node has started as a site.
         has_failed: whether an entry could not be applied.
         early: the rows that this node sent before committing, or None.
         broker: receives the notifications of committed transactions in log order.
@@ -123,7 +122,7 @@ class ReplicatedStateMachine:
         storage: NodeStorage | None,
     ) -> None:
         self.starting = storage
-        self.is_site = self.has_failed = False
+        self.has_failed = False
         self.early: early_data.EarlyData | None = None
         self.named = commit_ids.CommitRegistry()
         self.broker = NotificationBroker()
@@ -137,6 +136,7 @@ class ReplicatedStateMachine:
         self.report_losses: Callable[[list[str]], None] = lambda losses: None
         self._own_commit: tuple[bytes, PreparedCommit] | None = None
         self._incoming: WeakKeyDictionary[Stage, IncomingRows] = WeakKeyDictionary()
+        self._builds_by_stage: WeakValueDictionary[bytes, Builds] = WeakValueDictionary()
         self._closing_stages = 0
         self._engine = engine
         self._node_id = node_id
@@ -257,7 +257,7 @@ class ReplicatedStateMachine:
                 if ddl:
                     return self._apply_resolved(index, origin, token, ddl, rows)
                 apply = partial(self._engine.apply_write_set, index, origin.node_id, rows)
-                with self._rehearsed(token, None, rows):
+                with self._rehearsed(token, None, rows, self._builds_by_stage.get(stage_id)):
                     return self._apply_commit(index, origin, token, apply)
             case [str(kind), bytes(ahead), bytes(data)] if kind == early_data.PART:
                 return self._parts.add(index, ahead, data)
@@ -327,18 +327,20 @@ class ReplicatedStateMachine:
         apply = partial(self._engine.apply_ddl, index, origin.node_id, resolved, rows)
         before = self._engine.dictionary
         versions = {one: self._engine.sequences.version(one) for one in resolved.sequences}
-        with self._rehearsed(token, resolved, rows):
+        with self._rehearsed(token, resolved, rows, self._engine.rehearsals.get(resolved.rehearsal)):
             outcome = self._apply_commit(index, origin, token, apply)
         if outcome is None and self._has_ranges and not resolved.is_seed:
             logged_sequences.note_ddl(self._engine, origin.node_id, before, versions)
         self.check_ranges()
         return outcome
 
-    def _rehearsed(self, token: bytes, resolved: ResolvedDdl | None, rows: WriteSet) -> AbstractContextManager[None]:
-        """On a running site, rehearse a staged commit of another node, or DDL that its origin has rehearsed."""
+    def _rehearsed(
+        self, token: bytes, resolved: ResolvedDdl | None, rows: WriteSet, announced: Builds | None
+    ) -> AbstractContextManager[None]:
+        """On a running node, rehearse a staged commit of another node, or DDL that its origin has rehearsed."""
         is_large = resolved is None or resolved.rehearsal
-        if is_large and self.is_site and self.starting is None and token not in self._prepared:
-            return rehearsals.rehearsed_entry(self._engine, resolved, rows)
+        if is_large and self.starting is None and token not in self._prepared:
+            return rehearsals.rehearsed_entry(self._engine, resolved, rows, announced)
         return nullcontext()
 
     def _apply_staging(self, index: int, origin: Origin, command: object) -> object:
@@ -404,6 +406,7 @@ class ReplicatedStateMachine:
         """Build what another node's commit will need (:mod:`exdbsql.replication.rehearsals`). Any thread may call."""
 
         def rows_of(stage_id: bytes, count: int) -> Mapping[int, Writes]:
+            self._builds_by_stage[stage_id] = rehearsal.builds  # first, so that the entry finds it or ends it
             if (stage := self.stages.by_id.get(stage_id)) is None:
                 raise discarded_conflict()
             rows = self._rows_of(stage)

@@ -4,7 +4,9 @@ Node 0 takes a few steps of each rehearsal between two entries, and node 1 rehea
 makes all checks when it applies an entry. The world compares their outcomes and tables.
 """
 
+from collections import Counter
 from contextlib import suppress
+from functools import partial
 from random import Random
 
 import pytest
@@ -59,11 +61,11 @@ ORPHANING = "INSERT INTO d VALUES (9)", "DELETE FROM p WHERE id = 2"
 class SteppingMachine(StagingMachine):
     schema = StagingMachine.schema + TABLES
     level = ROW_PIECES
+    rehearsing_on_arrival = (1,)
     interrupted = 0
 
     def __init__(self, node_id):
         super().__init__(node_id)
-        self.replication.log.is_site = node_id == 1
         self._running = {}
 
     def command(self, rng):
@@ -112,6 +114,37 @@ class SteppingMachine(StagingMachine):
         return result
 
 
+class LateMachine(SteppingMachine):
+    """Node 0 waits for a rehearsal that is behind the entry. Some are abandoned meanwhile."""
+
+    rehearsing_on_arrival = (0, 1)
+    applying = None
+
+    def _rehearse(self, key, plan):
+        builds = self.engine.rehearsals[key] = Builds()
+        builds.is_busy = True
+        rehearsal = Rehearsal(builds, self.engine.commit_lock, getcurrent().parent.switch)
+        try:
+            self.replication.log.rehearse(plan, rehearsal)
+            rehearsal.catch_up()
+        except (Error, AbandonedError):
+            self.engine.rehearsals.pop(key, builds).close()
+        builds.is_busy = False
+
+    def apply(self, index, origin, command):
+        LateMachine.applying = self, Random(index)
+        return super().apply(index, origin, command)
+
+    def wait(self, rng):
+        for key, running in self._running.items():
+            if running:
+                abandons = rng.random() < 0.05
+                self.waits[abandons] += 1
+                if abandons and key in self.engine.rehearsals:
+                    self.engine.rehearsals[key].close()
+                running.switch()
+
+
 class OvertakingWorld(World):
     """One commit passes between the parts and the last entry of another."""
 
@@ -158,9 +191,9 @@ class RetimingWorld(OvertakingWorld):
                 self.turn(node)
 
 
-def options(**overrides):
+def options(machine=SteppingMachine, **overrides):
     return {
-        "machine": type("Stepping", (SteppingMachine,), {"_board": {}, **overrides}),
+        "machine": type("Stepping", (machine,), {"_board": {}, **overrides}),
         "ranks": (1, 1, 1),
         "kind": OvertakingWorld,
     }
@@ -174,6 +207,22 @@ def test_early_checks_change_no_outcome_beside_ddl(count, overrides):
     for seed in range(count):
         run_seed(seed, disks=seed % 4 == 1, **chosen)
     assert chosen["machine"].interrupted
+
+
+@pytest.fixture
+def late(monkeypatch):
+    monkeypatch.setattr(rehearsals, "sleep", lambda _: LateMachine.wait(*LateMachine.applying))
+    return partial(options, LateMachine, waits=Counter())
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("count", [pytest.param(2, marks=pytest.mark.slow), pytest.param(50, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("overrides", [{}, {"_storage": lambda self: "memory"}], ids=["files", "memory"])
+def test_a_rehearsal_that_ends_after_its_entry_has_arrived_changes_no_outcome(late, count, overrides):
+    chosen = late(**overrides)
+    for seed in range(count):
+        run_seed(seed, disks=seed % 4 == 1, **chosen)
+    assert chosen["machine"].waits.keys() == {False, True}
 
 
 @pytest.fixture
@@ -245,13 +294,13 @@ def test_a_key_that_becomes_immediate_leaves_no_orphan(count):
 
 
 @pytest.mark.slow
-def test_a_site_outlives_a_bug_in_its_rehearsal_and_expects_it_to_be_long(monkeypatch, caplog):
+def test_a_node_outlives_a_bug_in_its_rehearsal_and_expects_it_to_be_long(monkeypatch, caplog):
     expectations, rehearse = [], rehearsals.rehearse
 
     def broken(engine, resolved, written, rehearsal, rows):
         rehearse(engine, resolved, written, rehearsal, rows)
         log = engine.expects_staged.__self__
-        if log.is_site:
+        if log._node_id == 1:
             if any(table.staged for table in rows.tables) and not log.stages.by_id:
                 expectations.append(log.expects_long())
             raise ZeroDivisionError

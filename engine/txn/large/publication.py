@@ -1,13 +1,12 @@
 """Does the long work of a commit with spilled writes before it takes the commit lock.
 
 For a table in memory, the last step merges the prepared rows, so it grows slowly with their number. The preparation may
-add new rows in the order of their keys. A standalone database with only one session omits it.
+add new rows in the order of their keys. A standalone database with only one session omits it, and so does recovery.
 
 Other commits wait only for the last step. That step takes time for each row in these cases:
 
 - The table cannot move to disk, and the node is full. Without a cluster or without temporary files, this applies once
   the memory limit leaves no room for four copies of the written rows.
-- The node has missed the preparation, because it was sick or disconnected.
 - The transaction alters a table in memory and writes less than a tenth of it, and a copy of the table would not fit.
 - Others outdate the preparation three times, or just before the last step. That takes DDL on one of its tables, or,
   under `row_locks = optimistic`, writes to a table that the transaction alters.

@@ -22,7 +22,7 @@ from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.txn.foreign_key_checks import subject_of
 from exdbsql.engine.txn.large.spilling import spill_table
-from exdbsql.replication import replicator, stage_sender, staged_rows
+from exdbsql.replication import peer_builds, rehearsals, replicator, stage_sender, staged_rows
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
@@ -424,11 +424,14 @@ def test_certification_reads_the_claims_of_the_parts_only_after_a_clash(made, mo
 
 @pytest.mark.slow
 @pytest.mark.parametrize("text", ["UPDATE t SET name = id", "CREATE INDEX ON t (upper(name))"])
-def test_a_site_takes_local_commits_while_it_prepares_an_entry(tmp_path, monkeypatch, text):
+@pytest.mark.parametrize("is_site", [True, False])
+def test_a_node_without_the_plan_takes_local_commits_while_it_prepares_an_entry(tmp_path, monkeypatch, text, is_site):
+    if not is_site:
+        monkeypatch.setattr(peer_builds, "ATTEMPTS", 0)
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", spill=10_000))
     with nodes(tmp_path, ranks=(1, 0), is_disk=True, start=False) as made, ThreadPoolExecutor() as threads:
         made.start(0)
-        site = made.start(1, hub_only=True)
+        site = made.start(1, hub_only=is_site)
         made.ready()
         con, local, pause, numbers = made.connect(0), made.connect(1), Pacing.pause, itertools.count()
         con.execute(LOAD)
@@ -448,3 +451,42 @@ def test_a_site_takes_local_commits_while_it_prepares_an_entry(tmp_path, monkeyp
         assert local.execute("SELECT count(*) > 0 FROM l").fetchone() == (True,)
         assert not site.engine.rehearsals
         assert set(has_stages) == {text.startswith("UPDATE")}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("text", ["UPDATE t SET name = id", "CREATE INDEX ON t (upper(name))"])
+def test_an_entry_waits_for_a_late_rehearsal_outside_the_commit_lock(made, monkeypatch, text):
+    con, local, late = made.connect(0), made.connect(1), made.databases[1].engine
+    con.execute(LOAD)
+    assert count(made) == ROWS
+    is_held, is_awaited, is_free, threads = threading.Event(), threading.Event(), threading.Event(), set()
+    pause, poll, sleep = Pacing.pause, peer_builds.Announcement.poll, rehearsals.sleep
+
+    def hold(pacing):
+        if pacing._database is late:
+            threads.add(threading.current_thread().name)
+            is_held.set()
+            assert is_free.wait(DEADLINE_S)
+        pause(pacing)
+
+    def poll_until_held(announcement):
+        return [one for one in poll(announcement) if one[0] != 1 or not is_held.is_set()]
+
+    def note_wait(seconds):
+        if threading.current_thread() is not threading.main_thread() and is_committed:
+            is_awaited.set()
+        sleep(seconds)
+
+    is_committed = False
+    monkeypatch.setattr(Pacing, "pause", hold)
+    monkeypatch.setattr(peer_builds.Announcement, "poll", poll_until_held)
+    monkeypatch.setattr(rehearsals, "sleep", note_wait)
+    try:
+        con.execute(text)
+        is_committed = True
+        assert is_awaited.wait(DEADLINE_S)
+        local.execute("INSERT INTO l VALUES (1)")
+    finally:
+        is_free.set()
+    assert count(made) == ROWS
+    assert threads == {"exdbsql-build"}
