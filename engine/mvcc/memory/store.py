@@ -119,6 +119,7 @@ class MemoryStore(MemoryRows):
     def apply_again(self, version: int, writes: Mapping[Key, Row | None]) -> None:
         """Finish an `apply` that was interrupted at an unknown point: what it did is recognised by its links."""
         forget(self, version)
+        self.table.newest = self._rows.get  # A staged batch may have replaced the dict.
         if isinstance(self._rows, ConvertingRows):
             self._rows.start_over()
         self._recent = ()

@@ -530,3 +530,19 @@ def test_a_batch_does_not_fit_another_empty_table_with_old_versions(sessions):
     run(reader, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM f")
     run(con, "INSERT INTO f VALUES (1); DELETE FROM f")
     assert batch.changes_for(other) is None
+
+
+@pytest.mark.parametrize("sessions", ["memory"], indirect=True)
+def test_a_first_load_that_is_interrupted_after_replacing_the_dict_is_completed(sessions, commit, monkeypatch):
+    def replace_only(store, rows, size):
+        store._rows = rows
+        raise KeyboardInterrupt
+
+    con = sessions[0]
+    con.execute("DELETE FROM c")
+    monkeypatch.setattr(MemoryStore, "_adopt_rows", replace_only)
+    with pytest.raises(KeyboardInterrupt):
+        commit(LOAD)
+    assert con.execute("SELECT p FROM c WHERE id = 7").fetchall() == [(7,)]
+    with pytest.raises(exdbsql.IntegrityError, match="c_pkey"):
+        con.execute("INSERT INTO c VALUES (7, 1)")
