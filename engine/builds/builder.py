@@ -72,6 +72,7 @@ class Builds:
     Attributes:
         is_closed: whether rehearsals must stop.
         is_busy: on a member, whether a thread has yet to finish or abandon the rehearsal.
+        is_awaited: on a member, whether the entry is being applied. The rehearsal then does not depend on its origin.
         key: on the origin, the name of the commit's rehearsal, once that has begun.
         ahead: on the origin, the chunks of computed values that the log has already, by table id.
         segment: in a standalone database, the segment of the write-ahead log that has them.
@@ -83,7 +84,7 @@ class Builds:
     def __init__(self) -> None:
         self.lock = new_lock()
         self._handover = new_lock()
-        self.is_closed = self.is_busy = False
+        self.is_closed = self.is_busy = self.is_awaited = False
         self.key = b""
         self.ahead: Mapping[int, list[bytes]] = {}
         self.segment = -1

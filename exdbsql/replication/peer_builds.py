@@ -6,7 +6,8 @@ entry when all members that answer are ready. Lost members (R19) take no part. N
 
 Nothing here can change an outcome. A node that misses the rehearsal runs it when the entry arrives.
 
-A member discards its builds when the origin says so, disconnects before they are finished, or is silent for 30 seconds.
+A member discards its builds when the origin says so. Unless the entry is being applied, it also does when the origin
+disconnects before they are finished, or is silent for 30 seconds.
 """
 
 import logging
@@ -106,7 +107,7 @@ class BuildService:
     def peer_lost(self, node_id: int) -> None:
         """Stop the node's unfinished rehearsals. The entry of a finished one may be on its way."""
         for job in list(self._jobs.values()):
-            if job.origin == node_id and job.builds.is_busy:
+            if job.origin == node_id and job.builds.is_busy and not job.builds.is_awaited:
                 job.builds.close()
         self._fallback.peer_lost(node_id)
 
@@ -120,7 +121,8 @@ class BuildService:
 
         def check_wanted() -> None:
             has_ended = job.ends_at is not None and self._applied.position >= job.ends_at
-            if has_ended or job.builds.is_closed or monotonic() > job.polled + KEPT_S:
+            is_forgotten = monotonic() > job.polled + KEPT_S and not job.builds.is_awaited
+            if has_ended or is_forgotten or job.builds.is_closed:
                 raise AbandonedError
 
         try:

@@ -13,7 +13,7 @@ A standalone database rehearses alone. If it is durable, the parts are records o
 
 import secrets
 from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from itertools import chain
 from time import monotonic, sleep
@@ -228,22 +228,27 @@ def rehearsed_entry(
 
     Later entries wait meanwhile, but node-local commits do not.
     """
-    while announced is not None and announced.is_busy:
-        sleep(POLL_S)
-    if announced is not None and not announced.is_closed:
+    with ExitStack() as stack:
+        if announced is not None:
+            stack.callback(setattr, announced, "is_awaited", False)
+            announced.is_awaited = True
+            while announced.is_busy:
+                sleep(POLL_S)
+        if (announced is None or announced.is_closed) and not engine.disk.is_closing:
+            _rehearse_now(engine, resolved, rows, stack.enter_context(closing(Builds())))
         yield
-        return
-    with closing(Builds()) as builds:
-        if resolved is not None:
-            builds.on_close.append(partial(engine.rehearsals.pop, resolved.rehearsal, None))
-            engine.rehearsals[resolved.rehearsal] = builds
-        rehearsal = Rehearsal(builds, engine.commit_lock, pacing=Pacing(engine))
-        try:
-            rehearse(engine, resolved, {table.table_id: table.rows for table in rows.tables}, rehearsal, rows)
-            rehearsal.catch_up()
-        except FAILURES as error:
-            log.debug("the rehearsal of an entry failed: %s", type(error).__name__)
-        except Exception:  # noqa: BLE001  # No outcome depends on a rehearsal, so the node must not stop.
-            log.exception("the rehearsal of an entry failed")
-            builds.close()
-        yield
+
+
+def _rehearse_now(engine: Engine, resolved: ResolvedDdl | None, rows: WriteSet, builds: Builds) -> None:
+    if resolved is not None:
+        builds.on_close.append(partial(engine.rehearsals.pop, resolved.rehearsal, None))
+        engine.rehearsals[resolved.rehearsal] = builds
+    rehearsal = Rehearsal(builds, engine.commit_lock, pacing=Pacing(engine))
+    try:
+        rehearse(engine, resolved, {table.table_id: table.rows for table in rows.tables}, rehearsal, rows)
+        rehearsal.catch_up()
+    except FAILURES as error:
+        log.debug("the rehearsal of an entry failed: %s", type(error).__name__)
+    except Exception:  # noqa: BLE001  # No outcome depends on a rehearsal, so the node must not stop.
+        log.exception("the rehearsal of an entry failed")
+        builds.close()

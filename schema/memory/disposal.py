@@ -35,7 +35,7 @@ class Composite(Protocol):
 
 
 Contents = dict[Any, Any] | list[Any] | Composite
-"""A list has several containers."""
+"""A list holds containers that are freed together."""
 
 
 class Disposal:

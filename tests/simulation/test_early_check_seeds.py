@@ -61,7 +61,6 @@ ORPHANING = "INSERT INTO d VALUES (9)", "DELETE FROM p WHERE id = 2"
 class SteppingMachine(StagingMachine):
     schema = StagingMachine.schema + TABLES
     level = ROW_PIECES
-    rehearsing_on_arrival = (1,)
     interrupted = 0
 
     def __init__(self, node_id):

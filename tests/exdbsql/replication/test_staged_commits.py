@@ -22,6 +22,7 @@ from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.txn.foreign_key_checks import subject_of
 from exdbsql.engine.txn.large.spilling import spill_table
+from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.replication import peer_builds, rehearsals, replicator, stage_sender, staged_rows
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -456,6 +457,7 @@ def test_a_node_without_the_plan_takes_local_commits_while_it_prepares_an_entry(
 @pytest.mark.slow
 @pytest.mark.parametrize("text", ["UPDATE t SET name = id", "CREATE INDEX ON t (upper(name))"])
 def test_an_entry_waits_for_a_late_rehearsal_outside_the_commit_lock(made, monkeypatch, text):
+    """That rehearsal continues even if its origin is silent or lost."""
     con, local, late = made.connect(0), made.connect(1), made.databases[1].engine
     con.execute(LOAD)
     assert count(made) == ROWS
@@ -480,13 +482,26 @@ def test_an_entry_waits_for_a_late_rehearsal_outside_the_commit_lock(made, monke
     is_committed = False
     monkeypatch.setattr(Pacing, "pause", hold)
     monkeypatch.setattr(peer_builds.Announcement, "poll", poll_until_held)
+    monkeypatch.setattr(peer_builds.Announcement, "end", lambda *_: None)
     monkeypatch.setattr(rehearsals, "sleep", note_wait)
     try:
         con.execute(text)
         is_committed = True
         assert is_awaited.wait(DEADLINE_S)
         local.execute("INSERT INTO l VALUES (1)")
+        monkeypatch.setattr(peer_builds, "KEPT_S", 0)
+        made.databases[1].replication._builds.peer_lost(0)
     finally:
         is_free.set()
     assert count(made) == ROWS
     assert threads == {"exdbsql-build"}
+    eventually(lambda: not made.databases[1].replication._builds._jobs)
+
+
+def test_a_closing_node_begins_no_rehearsal(database, monkeypatch):
+    begun = []
+    monkeypatch.setattr(rehearsals, "rehearse", lambda *given: begun.append(database.engine.disk.is_closing))
+    for database.engine.disk.is_closing in False, True:
+        with rehearsals.rehearsed_entry(database.engine, None, WriteSet(0, ()), None):
+            pass
+    assert begun == [False]

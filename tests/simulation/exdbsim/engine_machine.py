@@ -67,7 +67,7 @@ class EngineMachine:
     ddl: tuple[str, ...] = EXTRA
     ddl_share = 0.04
     memory_limit: int | None = None
-    rehearsing_on_arrival: tuple[int, ...] = ()
+    rehearsing_on_arrival: tuple[int, ...] = (1,)
     """The other nodes apply what they have not rehearsed in one step, as recovery does. The outcomes must be equal."""
 
     def __init__(self, node_id: int, storage: NodeStorage | None = None) -> None:
