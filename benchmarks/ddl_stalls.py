@@ -1,6 +1,7 @@
-"""Measures how long changes to a large table delay commits to another table, on each node, with psycopg.
+"""Measures how long changes to a large table delay small commits, on each node, with psycopg.
 
-Nodes that share a core also wait for each other. `--pin` gives each its own, if there are enough.
+These commits go to another table, except beside a concurrent index. Nodes that share a core also wait for each other.
+`--pin` gives each its own, if there are enough.
 """
 
 import argparse
@@ -120,7 +121,8 @@ def run_round(options: argparse.Namespace, storage: str) -> Iterator[tuple[str, 
         admin.execute(TABLES.format(storage))
         readers = [connect(url) for url in urls if options.snapshot]
         for name, (statement, undo) in CASES.items():
-            if name == LOAD or name in (options.only or CASES):
+            is_possible = options.nodes > 1 or "SCATTER" not in statement
+            if name == LOAD or (name in (options.only or CASES) and is_possible):
                 yield name, measure(admin, writers, statement.replace("{rows}", str(options.rows)), options.transaction)
                 if undo:
                     admin.execute(undo)
@@ -156,7 +158,7 @@ def main() -> None:
             row(name.capitalize(), *(cell for took, wait in medians for cell in (f"{took:.1f}", f"{wait:.2f}")))
         )
     report(
-        f"The table has {options.rows:,} rows. A client on each node commits to another table every "
+        f"The table has {options.rows:,} rows. A client on each node commits a small change every "
         f"{PAUSE_S * 1000:.0f} ms. Times are elapsed{f', medians of {options.rounds} rounds' * (options.rounds > 1)}.",
         lines,
     )
