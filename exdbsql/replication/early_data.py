@@ -313,6 +313,10 @@ class Parts:
             )
         return kept.data
 
+    def position_of(self, token: bytes) -> int:
+        """Return the log position of a commit's last part, or 0. Any thread may call."""
+        return 0 if (kept := self._kept.get(token)) is None else kept.position
+
     def chunks(self) -> Iterator[bytes]:
         """Return snapshot chunks, preceded by their count. Later changes do not affect them."""
         rows = [[token, kept.position, data] for token, kept in self._kept.items() for data in kept.data]

@@ -48,6 +48,9 @@ class AppliedLog(Protocol):
     def position(self) -> int:
         """How far it has applied the log."""
 
+    def position_for(self, key: bytes) -> int:
+        """Return how far a member must have applied the log for a rehearsal of this node."""
+
     def rehearse(self, plan: bytes, rehearsal: Rehearsal) -> None:
         """Ask `rehearsal` for all that a plan needs."""
 
@@ -126,7 +129,7 @@ class BuildService:
                 raise AbandonedError
 
         try:
-            while self._applied.position < job.starts_at:
+            while self._applied.position < job.starts_at and not job.builds.is_awaited:
                 check_wanted()
                 sleep(POLL_S)
             rehearsal = Rehearsal(job.builds, engine.commit_lock, check_wanted, Pacing(engine))

@@ -114,7 +114,7 @@ def _announce(
             plan = plan_of(resolved, builds.ahead, written)
     if plan is None or len(plan) > PLAN_BYTES:
         return None
-    announcement = Announcement(peers.node, builds.key, peers.log.position, plan)
+    announcement = Announcement(peers.node, builds.key, peers.log.position_for(builds.key), plan)
     builds.on_close.append(lambda: announcement.end(peers.log.position))
     announcement.poll()
     return announcement

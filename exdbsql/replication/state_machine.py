@@ -402,6 +402,10 @@ class ReplicatedStateMachine:
         """The log position of the last applied commit or part."""
         return max(self._engine.applied_position, self._parts.position)
 
+    def position_for(self, key: bytes) -> int:
+        """Return the `position` that a rehearsal needs. It ignores other parts, which a snapshot may have forgotten."""
+        return max(self._engine.applied_position, self._parts.position_of(key))
+
     def rehearse(self, plan: bytes, rehearsal: Rehearsal) -> None:
         """Build what another node's commit will need (:mod:`exdbsql.replication.rehearsals`). Any thread may call."""
 

@@ -1,8 +1,8 @@
 """Does the long work of a commit with spilled writes before it takes the commit lock.
 
 For a table in memory, the last step merges the prepared rows, so it grows slowly with their number. The preparation may
-add new rows in the order of their keys. A standalone database with only one session omits it. Recovery
-omits it too.
+add new rows in the order of their keys. A standalone database with only one session omits the preparation,
+as does recovery.
 
 Other commits wait only for the last step. That step takes time for each row in these cases:
 

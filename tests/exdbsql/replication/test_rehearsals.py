@@ -342,3 +342,22 @@ def test_an_enum_change_of_many_small_tables_runs_beside_commits_until_it_is_can
     con.cancel()
     assert change.exception(DEADLINE_S).sqlstate == "57014"
     assert other.execute("SELECT DISTINCT mood::text FROM small0").fetchall() == [("sad",)]
+
+
+def test_members_need_not_know_of_dropped_parts(cons, gate, pool, monkeypatch):
+    """A member forgets the position of such parts when it starts from a snapshot."""
+    log = cons[0].session.coordination.database.replication.log
+    monkeypatch.setattr(log._parts, "position", log.position + 1)
+    pool.submit(cons[0].execute, "CREATE INDEX ON large (n)").result(DEADLINE_S)
+    assert (gate.started, gate.unrehearsed) == (3, 0)
+
+
+def test_the_arrival_of_an_entry_starts_a_rehearsal_that_waits_for_its_position(cons, gate, monkeypatch):
+    log, poll = cons[0].session.coordination.database.replication.log, peer_builds.Announcement.poll
+    engines = [con.session.engine for con in cons[1:]]
+    monkeypatch.setattr(log, "position_for", lambda _: log.position + 1)
+    monkeypatch.setattr(
+        peer_builds.Announcement, "poll", lambda own: [] if all(one.rehearsals for one in engines) else poll(own)
+    )
+    cons[0].execute("CREATE INDEX ON large (n)")
+    assert (gate.started, gate.unrehearsed) == (3, 0)

@@ -461,8 +461,8 @@ def test_an_entry_waits_for_a_late_rehearsal_outside_the_commit_lock(made, monke
     con, local, late = made.connect(0), made.connect(1), made.databases[1].engine
     con.execute(LOAD)
     assert count(made) == ROWS
-    is_held, is_awaited, is_free, threads = threading.Event(), threading.Event(), threading.Event(), set()
-    pause, poll, sleep = Pacing.pause, peer_builds.Announcement.poll, rehearsals.sleep
+    is_held, is_free, threads = threading.Event(), threading.Event(), set()
+    pause, poll = Pacing.pause, peer_builds.Announcement.poll
 
     def hold(pacing):
         if pacing._database is late:
@@ -474,20 +474,13 @@ def test_an_entry_waits_for_a_late_rehearsal_outside_the_commit_lock(made, monke
     def poll_until_held(announcement):
         return [one for one in poll(announcement) if one[0] != 1 or not is_held.is_set()]
 
-    def note_wait(seconds):
-        if threading.current_thread() is not threading.main_thread() and is_committed:
-            is_awaited.set()
-        sleep(seconds)
-
-    is_committed = False
+    monkeypatch.setattr(peer_builds, "SILENCE_S", DEADLINE_S)
     monkeypatch.setattr(Pacing, "pause", hold)
     monkeypatch.setattr(peer_builds.Announcement, "poll", poll_until_held)
     monkeypatch.setattr(peer_builds.Announcement, "end", lambda *_: None)
-    monkeypatch.setattr(rehearsals, "sleep", note_wait)
     try:
         con.execute(text)
-        is_committed = True
-        assert is_awaited.wait(DEADLINE_S)
+        eventually(lambda: any(builds.is_awaited for builds in list(late.rehearsals.values())))
         local.execute("INSERT INTO l VALUES (1)")
         monkeypatch.setattr(peer_builds, "KEPT_S", 0)
         made.databases[1].replication._builds.peer_lost(0)
@@ -501,7 +494,8 @@ def test_an_entry_waits_for_a_late_rehearsal_outside_the_commit_lock(made, monke
 def test_a_closing_node_begins_no_rehearsal(database, monkeypatch):
     begun = []
     monkeypatch.setattr(rehearsals, "rehearse", lambda *given: begun.append(database.engine.disk.is_closing))
-    for database.engine.disk.is_closing in False, True:
+    for is_closing in False, True:
+        database.engine.disk.is_closing = is_closing
         with rehearsals.rehearsed_entry(database.engine, None, WriteSet(0, ()), None):
             pass
     assert begun == [False]
