@@ -96,6 +96,7 @@ class Checkpoints:
         self._rest: tuple[CheckpointFile, Generator[bytes, None, None]] | None = None
         self._writing = new_lock()
         self._written_for = self._quiet_calls = 0
+        self._covered_end = 0  # The checkpoint has written its `SHARE` of the log up to here.
         self._put_off = self._measurements = 0
         self._last_begun = self._last_valid = self._last_failed = 0  # The attempts are numbered.
         self._failure: Error | None = None
@@ -295,8 +296,8 @@ class Checkpoints:
             self._writing.release()
 
     def _is_pausing(self) -> bool:
-        """A pause ends early if the log grows quickly, so that the checkpoint keeps its `SHARE`."""
-        return monotonic() < self._resume_at and (self._log.end - self._written_for) * SHARE < BRIEF // 4
+        """There is no pause while the log is more than `SMALL_LOG` ahead of the checkpoint's `SHARE`."""
+        return monotonic() < self._resume_at and self._log.end < self._covered_end + SMALL_LOG
 
     def _pay_for_ddl(self) -> int:
         """The bytes of log that recent schema changes count as. Only their own thread pays for them."""
@@ -333,6 +334,7 @@ class Checkpoints:
         self._rest, self.is_under_way = (file, records), True
         # What has made it due is nothing that the next commit alone has to answer for.
         self._written_for, self._next_due_at_s = self._log.end, self._limit_s()
+        self._covered_end = self._written_for
         self._paid_s = max(self._paid_s, min(self._due_at_s, self._cost_s))
         file.write(head)
 
@@ -344,6 +346,7 @@ class Checkpoints:
         for record in records:
             file.write(record)
             done += len(record)
+            self._covered_end += len(record) // SHARE
             if done >= size or is_enough(done):
                 return
         if not self._database.history.is_saved(waits=waits):

@@ -39,9 +39,13 @@ def test_a_member_leaves_the_records_to_later_steps(tmp_path, monkeypatch, is_me
         assert (file.write.call_count, file.finish.call_count) == ((1, 0) if is_member else (4, 1))
 
 
-@pytest.mark.parametrize(("passed_s", "logged", "goes_on"), [(0, 1, False), (1, 1, True), (0, checkpoints.BRIEF, True)])
+@pytest.mark.parametrize(
+    ("passed_s", "logged", "goes_on"),
+    [(0, 1, False), (1, 1, True), (0, checkpoints.BRIEF // 2, False), (0, checkpoints.BRIEF, True)],
+)
 def test_a_long_step_is_followed_by_a_pause(tmp_path, monkeypatch, passed_s, logged, goes_on):
     file, idle = Mock(), []
+    monkeypatch.setattr(checkpoints, "SMALL_LOG", checkpoints.BRIEF // 2)
     monkeypatch.setattr(checkpoints, "Ticker", Mock(Ticker))
     monkeypatch.setattr(checkpoints, "thread_time", lambda: file.write.call_count)
     monkeypatch.setattr(checkpoints, "monotonic", lambda: file.write.call_count + sum(idle))
