@@ -29,16 +29,25 @@ MANY: Final = 500
 has met nearly all by itself, after each 700."""
 
 _SAMPLED_ROWS: Final = 8
+_ROWS_PER_CALL: Final = 5000
 
 
 def untrack_rows(rows: Collection[Any]) -> None:
     """Untrack rows by the cheapest method for their number. The caller must hold no lock."""
-    if len(rows) < BULK or gc.get_count()[1] > gc.get_threshold()[1]:
-        # Where the older generations' turn has come, a collection of the youngest would put that off each time.
+    if len(rows) < BULK:
         untrack_each(rows)
+    elif gc.get_count()[1] > gc.get_threshold()[1]:  # Collecting the youngest generation would postpone the older ones.
+        _untrack_in_steps(rows)
     elif gc.isenabled():
         gc.collect(0)
         # The collector keeps a row with an untracked object. A new object is left to `Sharing`, with its row.
         kept = list(filter(gc.is_tracked, islice(rows, 0, None, len(rows) // _SAMPLED_ROWS)))
         if kept and not any(map(gc.is_tracked, chain(*kept))):
-            untrack_each(rows)
+            _untrack_in_steps(rows)
+
+
+def _untrack_in_steps(rows: Collection[Any]) -> None:
+    """Other threads can run between the calls."""
+    rest = iter(rows)
+    for _ in range(0, len(rows), _ROWS_PER_CALL):
+        untrack_each(islice(rest, _ROWS_PER_CALL))
