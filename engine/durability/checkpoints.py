@@ -296,8 +296,9 @@ class Checkpoints:
             self._writing.release()
 
     def _is_pausing(self) -> bool:
-        """There is no pause while the log is more than `SMALL_LOG` ahead of the checkpoint's `SHARE`."""
-        return monotonic() < self._resume_at and self._log.end < self._covered_end + SMALL_LOG
+        """There is no pause on a nearly full disk, or while the log is `SMALL_LOG` ahead of the checkpoint's `SHARE`."""
+        is_urgent = self._database.disk.reserve.is_nearly_full or self._log.end >= self._covered_end + SMALL_LOG
+        return monotonic() < self._resume_at and not is_urgent
 
     def _pay_for_ddl(self) -> int:
         """The bytes of log that recent schema changes count as. Only their own thread pays for them."""

@@ -115,7 +115,7 @@ def _announce(
     if plan is None or len(plan) > PLAN_BYTES:
         return None
     announcement = Announcement(peers.node, builds.key, peers.log.position_for(builds.key), plan)
-    builds.on_close.append(lambda: announcement.end(peers.log.position))
+    builds.on_close.append(lambda: announcement.end(peers.log.position_for(builds.key)))
     announcement.poll()
     return announcement
 

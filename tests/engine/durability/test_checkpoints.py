@@ -45,6 +45,7 @@ def test_a_member_leaves_the_records_to_later_steps(tmp_path, monkeypatch, is_me
 )
 def test_a_long_step_is_followed_by_a_pause(tmp_path, monkeypatch, passed_s, logged, goes_on):
     file, idle = Mock(), []
+    monkeypatch.setattr("exdbsql.engine.disk.reserve._NEARLY_FULL_BYTES", 0)
     monkeypatch.setattr(checkpoints, "SMALL_LOG", checkpoints.BRIEF // 2)
     monkeypatch.setattr(checkpoints, "Ticker", Mock(Ticker))
     monkeypatch.setattr(checkpoints, "thread_time", lambda: file.write.call_count)
@@ -57,3 +58,14 @@ def test_a_long_step_is_followed_by_a_pause(tmp_path, monkeypatch, passed_s, log
         writer._log.append(bytes(logged))
         writer.advance(is_brief=True)
         assert file.write.call_count == 2 + goes_on
+
+
+def test_a_nearly_full_disk_ends_the_pause(tmp_path, monkeypatch):
+    monkeypatch.setattr("exdbsql.engine.disk.reserve._NEARLY_FULL_BYTES", 0)
+    monkeypatch.setattr(checkpoints, "Ticker", Mock(Ticker))
+    with closing(Storage.open(tmp_path / "db")) as storage:
+        writer = storage._checkpoints
+        writer._resume_at = float("inf")
+        assert writer._is_pausing()
+        monkeypatch.setattr(writer._database.disk.reserve, "is_nearly_full", True)
+        assert not writer._is_pausing()

@@ -348,13 +348,17 @@ def test_members_need_not_know_of_dropped_parts(cons, gate, pool, monkeypatch):
     """A member forgets the position of such parts when it starts from a snapshot."""
     log = cons[0].session.coordination.database.replication.log
     monkeypatch.setattr(log._parts, "position", log.position + 1)
-    pool.submit(cons[0].execute, "CREATE INDEX ON large (n)").result(DEADLINE_S)
+    try:
+        pool.submit(cons[0].execute, "CREATE INDEX ON large (n)").result(DEADLINE_S)
+    finally:
+        cons[0].cancel()
     assert (gate.started, gate.unrehearsed) == (3, 0)
 
 
 def test_the_arrival_of_an_entry_starts_a_rehearsal_that_waits_for_its_position(cons, gate, monkeypatch):
     log, poll = cons[0].session.coordination.database.replication.log, peer_builds.Announcement.poll
     engines = [con.session.engine for con in cons[1:]]
+    eventually(lambda: not any(one.rehearsals for one in engines))
     monkeypatch.setattr(log, "position_for", lambda _: log.position + 1)
     monkeypatch.setattr(
         peer_builds.Announcement, "poll", lambda own: [] if all(one.rehearsals for one in engines) else poll(own)

@@ -2,10 +2,13 @@
 
 import gc
 
+import pytest
+
 from exdbsql.engine.mvcc.base import gc_tuning
 
 
-def test_many_rows_are_untracked_in_steps(monkeypatch):
+@pytest.mark.parametrize("middle_count", [0, 1000])
+def test_many_rows_are_untracked_in_steps(monkeypatch, middle_count):
     class Value:
         pass
 
@@ -17,6 +20,7 @@ def test_many_rows_are_untracked_in_steps(monkeypatch):
         sizes.append(len(some := list(some)))
         untrack_each(some)
 
+    monkeypatch.setattr(gc, "get_count", lambda: (0, middle_count, 0))
     monkeypatch.setattr(gc_tuning, "_ROWS_PER_CALL", 100)
     monkeypatch.setattr(gc_tuning, "untrack_each", counting)
     gc_tuning.untrack_rows(rows)
