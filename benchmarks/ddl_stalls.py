@@ -114,11 +114,12 @@ def measure(admin: Any, writers: list[Any], statement: str, in_transaction: bool
 
 def run_round(options: argparse.Namespace, storage: str) -> Iterator[tuple[str, tuple[float, float]]]:
     """Start new nodes, and yield the name and the result of each case."""
-    with exdbsql_nodes(options.nodes, options.disk, memory="" if storage == "memory" else options.memory) as urls:
+    memory = "" if storage == "memory" else options.memory
+    with exdbsql_nodes(options.nodes, options.disk, memory=memory, sites=options.sites) as urls:
         if options.pin:
             pin_servers()
-        admin, writers = connect(urls[0]), [connect(url) for url in urls]
-        admin.execute(TABLES.format(storage))
+        admin, writers = connect(urls[-1 if options.sites else 0]), [connect(url) for url in urls]
+        admin.execute(f"SET LOCAL synchronous_commit = 'all'; {TABLES.format(storage)}")  # Sites may lag.
         readers = [connect(url) for url in urls if options.snapshot]
         for name, (statement, undo) in CASES.items():
             is_possible = options.nodes > 1 or "SCATTER" not in statement
@@ -134,6 +135,7 @@ def main() -> None:
     """Print a Markdown table."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--nodes", type=int, default=3, help="1 is a standalone server")
+    parser.add_argument("--sites", type=int, default=0, help="how many of the nodes are sites")
     parser.add_argument("--disk", action="store_true", help="make the nodes durable")
     parser.add_argument("--storage", nargs="+", choices=("auto", "memory", "disk"), default=["auto"])
     parser.add_argument(

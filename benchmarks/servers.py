@@ -89,6 +89,7 @@ def exdbsql_nodes(
     program: Sequence[str] = ("-m", "exdbsql"),
     memory: str = "",
     sections: str = "",
+    sites: int = 0,
 ) -> Iterator[list[str]]:
     """Run `exdbsql serve` with the default settings, in memory or on disk. The leader's URL comes last.
 
@@ -99,6 +100,7 @@ def exdbsql_nodes(
         program: the arguments with which Python runs exdbsql's command line.
         memory: the memory limit of each node, if any.
         sections: further TOML for each node.
+        sites: how many of the nodes are sites.
     """
     ports = free_ports(3 * count)
     bound = dialed = ports[count : 2 * count]
@@ -106,7 +108,9 @@ def exdbsql_nodes(
         dialed = ports[2 * count :]
         for port, target in zip(dialed, bound, strict=True):
             network.forward(port, target)
-    members = ", ".join(f'{{ addr = "127.0.0.1:{port}" }}' for port in dialed)
+    members = ", ".join(
+        f'{{ addr = "127.0.0.1:{port}"{", qrank = 0" * (node >= count - sites)} }}' for node, port in enumerate(dialed)
+    )
     urls = [f"postgresql://exdb@127.0.0.1:{port}/bench" for port in ports[:count]]
     with TemporaryDirectory(prefix="bench") as folder, ExitStack() as stack:
         Path(folder, "empty.sql").touch()
@@ -118,6 +122,7 @@ def exdbsql_nodes(
         for node in range(count):
             config = Path(folder, f"node{node}.toml")
             section = f'[cluster]\nnodeId = {node}\nnodes = [{members}]\nlisten = "127.0.0.1:{bound[node]}"\n'
+            section += "hub_only = true\n" * (node >= count - sites)
             config.write_text(
                 f'[database]\nname = "bench"\nschema = "empty.sql"\nis_disk = {str(flush).lower()}\n'
                 + (memory and f'memory = "{memory}"\n')

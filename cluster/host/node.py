@@ -419,6 +419,12 @@ class ClusterNode:
 
         self._listener.call("a commit on all nodes", wait, timeout)
 
+    def ask_applied(self, node_id: int) -> Request:
+        """Like `wait_applied_everywhere` for one node, but return the request without waiting."""
+        request = Request(lambda own: self._runtime.wait_applied_everywhere(own.settle, (node_id,)))
+        self._listener.put(request)
+        return request
+
     def send_to_peer(self, node_id: int, arguments: list[object]) -> Request:
         """Send a request to another node's service without waiting. The result is its reply or an error."""
 

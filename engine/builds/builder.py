@@ -14,7 +14,7 @@ The commit lock is acquired before the lock of a `Builds` object.
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractContextManager, closing
 from itertools import accumulate
-from time import thread_time
+from time import monotonic, thread_time
 from typing import Any, Final, cast
 
 from exdbsql.engine.builds.pacing import Pacing
@@ -79,6 +79,7 @@ class Builds:
         keep_alive: on the origin, keeps the other nodes from discarding their builds during a long wait.
         on_close: what `close` calls.
         progress: the phase, and its rows done and in total. None while no work is running.
+        elapsed_s: on the origin, how long it has taken to rehearse and to send rows, with pauses.
     """
 
     def __init__(self) -> None:
@@ -92,6 +93,7 @@ class Builds:
         self.on_close: list[Callable[[], object]] = []
         self.kept: list[_Kept] = []
         self.progress: tuple[str, int, int] | None = None
+        self.elapsed_s = 0.0
 
     def find(self, recipe: object, fresh: Build) -> _Kept | None:
         """Return a usable build of a recipe that can stand for `fresh`, or None. Its source must not change meanwhile."""
@@ -246,7 +248,7 @@ class Rehearsal(Builder):
     ) -> None:
         super().__init__()
         self.builds, self._commit_lock, self._between_steps = builds, commit_lock, between_steps
-        self._pacing = pacing
+        self._pacing, self._stepped_at = pacing, monotonic()
         self._used: list[_Kept] = []
         self.follow_others: Callable[[Rehearsal], None] = lambda _: None
 
@@ -258,7 +260,9 @@ class Rehearsal(Builder):
             self._after_step(subject, min(done, total), total, True)
 
     def _after_step(self, subject: str, done: int, total: int, pauses: bool) -> None:
-        self.builds.progress = subject, done, total
+        self.builds.progress, now = (subject, done, total), monotonic()
+        self.builds.elapsed_s += now - self._stepped_at
+        self._stepped_at = now
         give_way()
         self._between_steps()
         if self._pacing is not None and pauses:

@@ -2,7 +2,8 @@
 
 The origin polls each active member with peer calls, outside the log. A member that does not know the rehearsal receives
 its plan and runs it in a thread. It then follows the commits until the entry claims the builds. The origin proposes the
-entry when all members that answer are ready. Lost members (R19) take no part. Nor do sites, whose links may be slow.
+entry when all members that answer are ready. Lost members (R19) and confined sites take no part. Other sites may be
+slow, so the origin gives them only twice the time of its own preparation.
 
 Nothing here can change an outcome. A node that misses the rehearsal runs it when the entry arrives.
 
@@ -26,6 +27,14 @@ log = logging.getLogger("exdbsql.cluster")
 POLL_S: Final = 0.02
 SILENCE_S: Final = 3.0
 """The origin does not wait for a member that has not answered for this long."""
+
+SITE_POLLS_PER_S: Final = 200
+SITE_POLL_S: Final = 0.1
+"""A site is polled at this interval, or less often if all sites together would exceed `SITE_POLLS_PER_S`."""
+SITE_START_S: Final = 1.0
+"""From this long after the announcement, the origin waits only for sites that report progress. Others lag in the log."""
+SITE_PLAN_BYTES: Final = 256 << 10
+"""Sites get no longer plan, because it would hold up the log and the heartbeats on a slow link."""
 
 KEPT_S: Final = 30.0
 """A member discards a rehearsal that the origin has not polled for this long."""
@@ -179,24 +188,35 @@ class Announcement:
         self._node, self._key = node, key
         self._start: list[object] = [_START, key, position, plan]
         self._members: dict[int, _Member] = {}
-        self._polled = 0.0
+        self._fits_sites = len(plan) <= SITE_PLAN_BYTES
+        self._began, self._polled = monotonic(), 0.0
 
     def keep_alive(self) -> None:
         """Poll now and then, so that the members keep their builds and a member that returns begins."""
         if monotonic() > self._polled + SILENCE_S / 10:
             self.poll()
 
-    def poll(self) -> list[tuple[int, int, int]]:
-        """Ask the members without waiting. Return the node id, rows done and total of each that is still awaited."""
-        awaited, self._polled = [], monotonic()
-        status = self._node.status()
-        for node_id in sorted(status.awaited - status.sites - {status.node_id}):
-            member = self._members.setdefault(node_id, _Member())
-            if self._is_awaited(node_id, member):
-                awaited.append((node_id, *(member.state or (False, 0, 0))[1:]))
-        return awaited
+    def awaited(self, own_s: float) -> list[tuple[int, int, int]]:
+        """Like `poll`, but without the sites that are too slow. The origin's own preparation has taken `own_s`."""
+        busy, sites, elapsed_s = self.poll(), self._node.status().sites, monotonic() - self._began
+        return [
+            (node_id, done, total)
+            for node_id, done, total in busy
+            if node_id not in sites or (elapsed_s < 2 * own_s and (total or elapsed_s < SITE_START_S))
+        ]
 
-    def _is_awaited(self, node_id: int, member: _Member) -> bool:
+    def poll(self) -> list[tuple[int, int, int]]:
+        """Ask the members without waiting. Return the node id, rows done and total of each that is still busy."""
+        busy, self._polled = [], monotonic()
+        status = self._node.status()
+        site_interval_s = max(SITE_POLL_S, len(status.sites) / SITE_POLLS_PER_S)
+        for node_id in sorted(status.awaited - (set() if self._fits_sites else status.sites) - {status.node_id}):
+            member, is_site = self._members.setdefault(node_id, _Member()), node_id in status.sites
+            if self._is_busy(node_id, member, site_interval_s if is_site else 0):
+                busy.append((node_id, *(member.state or (False, 0, 0))[1:]))
+        return busy
+
+    def _is_busy(self, node_id: int, member: _Member, interval_s: float) -> bool:
         if member.request is not None:
             if not member.request.wait(0):
                 return monotonic() < member.asked + SILENCE_S and not (member.state and member.state[0])
@@ -204,12 +224,12 @@ class Announcement:
             if isinstance(member.state, Exception):  # it starts afresh when it is connected again
                 del self._members[node_id]
                 return False
-        if member.state is None:
-            if member.attempts == ATTEMPTS:
-                return False
-            member.attempts += 1
-        member.request = self._node.send_to_peer(node_id, self._start if member.state is None else [_POLL, self._key])
-        member.asked = monotonic()
+        if member.state is None and member.attempts == ATTEMPTS:
+            return False
+        if monotonic() >= member.asked + interval_s:
+            member.attempts += member.state is None
+            arguments = self._start if member.state is None else [_POLL, self._key]
+            member.request, member.asked = self._node.send_to_peer(node_id, arguments), monotonic()
         return not (member.state and member.state[0])
 
     def end(self, position: int) -> None:

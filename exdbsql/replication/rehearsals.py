@@ -6,7 +6,7 @@
 
 The plan of a staged commit (R17) follows its parts. It names the stage, and has the other writes.
 
-A site gets no plan, and a sick node can miss it. Such a node rehearses when the entry arrives.
+A node that is sick, slow or not linked to the origin can miss the plan. It then rehearses when the entry arrives.
 
 A standalone database rehearses alone. If it is durable, the parts are records of its write-ahead log.
 """
@@ -121,9 +121,9 @@ def _announce(
 
 
 def _wait_for_members(announcement: Announcement, rehearsal: Rehearsal, builds: Builds) -> None:
-    began = monotonic()
+    began, own_s = monotonic(), builds.elapsed_s
     with blocking():
-        while awaited := announcement.poll():
+        while awaited := announcement.awaited(own_s):
             node_id, done, total = awaited[0]
             sleep(min(POLL_S, POLL_S / 20 + monotonic() - began))
             give_way()

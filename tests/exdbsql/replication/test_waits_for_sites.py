@@ -1,0 +1,141 @@
+"""A large commit waits for the sites that keep up, and only for a limited time for the others."""
+
+import threading
+from random import Random
+from types import SimpleNamespace
+
+import pytest
+
+from exdbsql.engine.builds.pacing import Pacing
+from exdbsql.engine.placement import settings
+from exdbsql.replication import peer_builds, rehearsals, stage_sender
+from exdbsql.replication.peer_builds import SITE_POLLS_PER_S, SITE_START_S, Announcement
+from exdbsql.replication.stage_sender import LAG_S, SITE_GRACE_S, _SiteLag
+from waiting import DEADLINE_S, eventually
+
+from ..real_nodes import nodes
+
+NEVER = float("inf")
+
+
+class Hub:
+    """Stands for a cluster node and its clock. By node id, a site has a round trip and a time for each part."""
+
+    def __init__(self, monkeypatch, sites, voters=()):
+        self.now, self.sites, self.voters = 100.0, sites, voters
+        self.applied_at = dict.fromkeys(sites, self.now)
+        self.states, self.calls = {}, []
+        monkeypatch.setattr(stage_sender, "monotonic", lambda: self.now)
+        monkeypatch.setattr(peer_builds, "monotonic", lambda: self.now)
+
+    def status(self):
+        sites = frozenset(self.sites)
+        return SimpleNamespace(node_id=0, leader=None, sites=sites, awaited=sites | {0, *self.voters})
+
+    def send_part(self, took_s):
+        self.now += took_s
+        for site, (trip_s, part_s) in self.sites.items():
+            self.applied_at[site] = max(self.applied_at[site], self.now + trip_s / 2) + part_s
+
+    def ask_applied(self, site):
+        at = max(self.applied_at[site] + self.sites[site][0] / 2, self.now + self.sites[site][0])
+
+        def wait(timeout_s):
+            self.now = max(self.now, min(at, self.now + timeout_s))
+            return self.now >= at
+
+        return SimpleNamespace(wait=wait)
+
+    def send_to_peer(self, node_id, arguments):
+        self.calls.append(node_id)
+        return SimpleNamespace(wait=lambda _: True, result=self.states.get(node_id, [False, 0, 0]))
+
+
+@pytest.mark.parametrize("seed", range(100))
+def test_slow_sites_cost_a_stage_a_limited_time_and_the_others_keep_up(monkeypatch, seed):
+    rng = Random(seed)
+    part_s = rng.choice((0.005, 0.03, 0.1))
+    others = [(rng.choice((0, 0.05, 0.6)), rng.choice((0, part_s, 10 * part_s, 1, NEVER))) for _ in range(seed % 4)]
+    hub = Hub(monkeypatch, dict(enumerate([(part_s / 4, 1.5 * part_s), *others], 1)))
+    lag, began, worked_s = _SiteLag(hub), hub.now, 0.0
+    for _ in range(2000):
+        hub.send_part(took_s := part_s * rng.uniform(0.9, 1.1))
+        worked_s, before = worked_s + took_s, hub.now
+        lag.wait()
+        assert hub.now - before <= LAG_S + 1e-6
+        assert hub.now - began <= 3 * worked_s + SITE_GRACE_S + 1e-6
+        assert hub.applied_at[1] <= hub.now + 3 * part_s
+    assert lag._behind == {site for site, (_, one_s) in hub.sites.items() if one_s > 3 * part_s}
+
+
+def test_a_hung_site_delays_a_stage_once(monkeypatch):
+    hub = Hub(monkeypatch, {1: (0, NEVER)})
+    lag, began = _SiteLag(hub), hub.now
+    for _ in range(1000):
+        hub.send_part(0.1)
+        lag.wait()
+    assert hub.now - began <= 100 + LAG_S
+
+
+def test_a_rehearsal_waits_for_working_sites_for_a_limited_time(monkeypatch):
+    hub = Hub(monkeypatch, dict.fromkeys((2, 3, 4)), voters=(1,))
+    hub.states = {2: [False, 5, 10], 4: [True, 10, 10]}
+    announcement, began = Announcement(hub, b"key", 0, b"plan"), hub.now
+    announcement.poll()
+
+    def awaited_after(seconds):
+        hub.now = began + seconds
+        return [node_id for node_id, _, _ in announcement.awaited(10)]
+
+    assert awaited_after(SITE_START_S / 2) == [1, 2, 3]
+    assert awaited_after(SITE_START_S) == awaited_after(19) == [1, 2]
+    assert awaited_after(20) == [1]
+
+
+def test_many_sites_are_polled_less_often(monkeypatch):
+    hub = Hub(monkeypatch, dict.fromkeys(range(1, 501)))
+    announcement = Announcement(hub, b"key", 0, b"plan")
+    for _ in range(500):
+        announcement.poll()
+        hub.now += 0.02
+    assert set(hub.calls) == set(hub.sites) and len(hub.calls) <= 10 * SITE_POLLS_PER_S
+
+
+def test_a_long_plan_goes_only_to_the_other_members(monkeypatch):
+    hub = Hub(monkeypatch, {2: None}, voters=(1,))
+    Announcement(hub, b"key", 0, bytes(peer_builds.SITE_PLAN_BYTES + 1)).poll()
+    assert hub.calls == [1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("text", ["UPDATE t SET name = id", "CREATE INDEX ON t (upper(name))"])
+@pytest.mark.parametrize("on_leader", [True, False])
+def test_a_site_commits_replicated_rows_while_it_prepares_a_large_commit(tmp_path, monkeypatch, text, on_leader):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", spill=10_000))
+    monkeypatch.setattr(peer_builds, "SILENCE_S", DEADLINE_S)
+    monkeypatch.setattr(peer_builds, "SITE_START_S", DEADLINE_S)
+    awaited, pause, sales, late = Announcement.awaited, Pacing.pause, [], []
+    monkeypatch.setattr(Announcement, "awaited", lambda own, own_s: awaited(own, DEADLINE_S if own_s else 0))
+    monkeypatch.setattr(rehearsals, "_rehearse_now", lambda *given: late.append(given))
+    with nodes(tmp_path, ranks=(1, 1, 0), is_disk=True, start=False) as made:
+        made.start(0), made.start(1)
+        site = made.start(2, hub_only=True)
+        made.ready()
+        eventually(lambda: all(made.node(voter).status().sites for voter in (0, 1)))
+        leader = made.node(0).status().leader
+        con, shop = made.connect(leader if on_leader else 1 - leader), made.connect(2)
+        con.execute("SET synchronous_commit = 'all'")
+        con.execute("CREATE TABLE sale (id serial PRIMARY KEY)")
+        con.execute("INSERT INTO t SELECT i, 'name ' || i FROM generate_series(1, 1500) AS i")
+        late.clear()
+
+        def sell(pacing):
+            if pacing._database is site.engine and threading.current_thread().name == "exdbsql-build":
+                sales.append(shop.execute("INSERT INTO sale DEFAULT VALUES").rowcount)
+            pause(pacing)
+
+        monkeypatch.setattr(Pacing, "pause", sell)
+        con.execute(text)
+        assert sales and not late
+        assert len(set(made.on_all(lambda one: one.execute("SELECT table_digest('t')").fetchone()).values())) == 1
+        assert con.execute("SELECT count(*) FROM sale").fetchone() == (len(sales),)
