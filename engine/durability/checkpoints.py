@@ -1,7 +1,7 @@
 """Writes checkpoints incrementally while commits continue.
 
 A checkpoint reads a snapshot and blocks no transaction. Each committing thread writes a
-part, in proportion to the log's growth. Log size and recovery time thus stay proportional to the database size.
+part, in proportion to the log's growth and to its own commit. Log size and recovery time thus stay proportional to the database size.
 Schema changes count by the time that their replay would take (:mod:`exdbsql.engine.durability.replay_cost`).
 
 With tables on disk, a checkpoint can become due without a commit (:mod:`exdbsql.engine.durability.disk_schedule`). A
@@ -48,6 +48,9 @@ BYTES_PER_S: Final = 8 << 20
 
 SHARE: Final = 4
 """So many bytes of a checkpoint are written for each that a commit has added to the log."""
+
+_COVERED_PER_OWN: Final = 16
+"""A commit covers at most so many times its own bytes of log. The surplus is for concurrent commits that wrote no part."""
 
 BRIEF: Final = 512 << 10
 """The bytes of a checkpoint that a brief call writes at most, apart from finishing a record."""
@@ -265,10 +268,11 @@ class Checkpoints:
             finally:
                 self._is_beginning = False
 
-    def advance(self, *, is_brief: bool = False, least_bytes: int = 0) -> None:
+    def advance(self, *, is_brief: bool = False, least_bytes: int = 0, own_bytes: int | None = None) -> None:
         """Write the next part of the checkpoint, unless another thread is doing so.
 
         With `is_brief`, a large share is left to later calls, which the caller must make also while nothing is committed.
+        A commit passes the `own_bytes` that it has logged, so that a small one does not write the share of a large one.
         """
         if self._is_beginning:  # the thread may have been quicker than the commit that made the checkpoint due
             with self._writing:
@@ -276,7 +280,10 @@ class Checkpoints:
         if (is_brief and not least_bytes and self._is_pausing()) or not self._writing.acquire(blocking=False):
             return
         try:
-            grown, self._written_for = self._log.end - self._written_for, self._log.end
+            grown = self._log.end - self._written_for
+            if own_bytes is not None and not is_brief:
+                grown = min(grown, own_bytes * _COVERED_PER_OWN)
+            self._written_for += grown
             self._quiet_calls = 0 if grown else self._quiet_calls + 1
             size = (grown + self._pay_for_ddl()) * SHARE
             if is_brief:

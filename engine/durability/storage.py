@@ -170,11 +170,12 @@ class Storage:
         """Whether `settle` would write a part of a checkpoint."""
         return self._checkpoints.is_under_way or self._checkpoints.is_due
 
-    def settle(self, *, wait: bool = True) -> None:
+    def settle(self, *, wait: bool = True, own_bytes: int | None = None) -> None:
         """Wait until all commits are on disk, and advance a checkpoint if one is due. The caller holds no lock.
 
         Args:
             wait: otherwise what is committed survives the process at once, and the machine a moment later.
+            own_bytes: the size of the caller's commit in the log. It limits the caller's part of a checkpoint.
 
         Raises:
             OperationalError: 58030, the disk write fails: see :mod:`exdbsql.engine.log.wal`, rule 3.
@@ -184,7 +185,7 @@ class Storage:
         if self._checkpoints.is_due:
             self._checkpoints.begin(self._content, if_due=True)
         if self._checkpoints.is_under_way:
-            self._checkpoints.advance()
+            self._checkpoints.advance(own_bytes=own_bytes)
 
     def write_checkpoint(self) -> None:
         """Write a whole checkpoint now.

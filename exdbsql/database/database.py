@@ -99,7 +99,7 @@ class Database:
         self._archiver: Archiver | None = None
         self.system_keeper = SystemKeeper(engine, replication)
         if self.group_commit is not None:
-            self.system_keeper.slots.flush = partial(self.group_commit.settle, wait=True)
+            self.system_keeper.slots.flush = partial(self.group_commit.settle, wait=True, own_bytes=0)
         self.slot_users: dict[Session, SessionSlots] = {}
         self._sessions: set[Session] = set()
         engine.on_database_removed = partial(_end_sessions, self._sessions)
@@ -247,9 +247,9 @@ class Database:
                 if sent is None:
                     transaction.commit()
                 else:
-                    self.broker.commit_locally(sent, transaction.commit, partial(self._flush, sync))
+                    self.broker.commit_locally(sent, transaction.commit, partial(self._flush, transaction, sync))
             elif sent is not None and self.replication.notifies_locally(transaction):
-                steps = partial(self.replication.commit, transaction), partial(self._flush, sync)
+                steps = partial(self.replication.commit, transaction), partial(self._flush, transaction, sync)
                 commit = partial(self.broker.commit_locally, sent, *steps)
                 offload(partial(copy_context().run, commit))  # a fiber must not be suspended with the broker's lock
             elif sent is not None and self.replication.is_ready and not transaction.has_writes:
@@ -264,13 +264,14 @@ class Database:
                 raise unique_conflict(error) from error
             raise
         if self.storage is not None:
-            self._flush(sync)
+            self._flush(transaction, sync)
         if transaction.catalog is not None:
             self.statements.forget()
 
-    def _flush(self, sync: bool) -> None:
+    def _flush(self, transaction: Transaction, sync: bool) -> None:
         if (storage := self.group_commit or self.storage) is not None:
-            storage.settle(wait=sync)
+            redo = None if transaction.has_spilled else self.engine.redo
+            storage.settle(wait=sync, own_bytes=None if redo is None else redo.record_bytes)
 
     def require_quorum(self) -> None:
         """Refuse the first write to a replicated table where its commit could not succeed.

@@ -315,13 +315,13 @@ class NodeStorage:
         """Whether the log cannot be written."""
         return self._log.is_failing
 
-    def settle(self, *, wait: bool = True) -> None:
+    def settle(self, *, wait: bool = True, own_bytes: int | None = None) -> None:
         """After a commit; as :meth:`exdbsql.engine.durability.storage.Storage.settle`."""
         needs_sync = wait and self._redo.written != self._redo_synced
         if needs_sync or self._is_replaced or self.is_alone or self._checkpoints.is_under_way:
-            offload(lambda: self._settle(wait))
+            offload(lambda: self._settle(wait, own_bytes))
 
-    def _settle(self, wait: bool) -> None:
+    def _settle(self, wait: bool, own_bytes: int | None) -> None:
         if self._is_replaced and self.engine.redo is None:
             self._wait_whole()
         if wait:
@@ -329,7 +329,7 @@ class NodeStorage:
         if self.is_alone and self._checkpoints.is_due:
             self._checkpoints.begin(self._while_alone, if_due=True)
         if self._checkpoints.is_under_way:
-            self._checkpoints.advance(is_brief=not self.is_alone)
+            self._checkpoints.advance(is_brief=not self.is_alone, own_bytes=own_bytes)
 
     def sync(self) -> None:
         """Return when the disk has what the engine has written; errors as of `settle`."""

@@ -22,12 +22,12 @@ class GroupCommit:
         self._lock = new_lock()
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="exdbsql-flush")
 
-    def settle(self, *, wait: bool) -> None:
+    def settle(self, *, wait: bool, own_bytes: int | None = None) -> None:
         """`Storage.settle`."""
         if wait:
             self.flush()
         if self._storage.has_checkpoint_work:
-            fibers.offload(partial(self._storage.settle, wait=False))
+            fibers.offload(partial(self._storage.settle, wait=False, own_bytes=own_bytes))
 
     def flush(self, *, only_sequences: bool = False) -> None:
         """Return when all commits, or all allocated sequence values, are on disk. Errors are those of `settle`."""

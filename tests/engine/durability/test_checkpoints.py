@@ -5,6 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
+import exdbsql
 from exdbsql.engine.disk.ticker import Ticker
 from exdbsql.engine.durability import checkpoints
 from exdbsql.engine.durability.storage import Storage
@@ -58,6 +59,21 @@ def test_a_long_step_is_followed_by_a_pause(tmp_path, monkeypatch, passed_s, log
         writer._log.append(bytes(logged))
         writer.advance(is_brief=True)
         assert file.write.call_count == 2 + goes_on
+
+
+def test_a_small_commit_leaves_the_share_of_a_large_one(tmp_path, monkeypatch):
+    file, record = Mock(), bytes(1 << 14)
+    monkeypatch.setattr(checkpoints, "Ticker", Mock(Ticker))
+    with closing(exdbsql.connect(tmp_path / "db")) as con:
+        con.autocommit = True
+        con.execute("CREATE TABLE t (n int)")
+        storage = con.session.coordination.database.storage
+        storage._checkpoints.begin(lambda: (file, b"head", (record for _ in range(1000))))
+        storage._log.append(bytes(64 * len(record)))
+        con.execute("INSERT INTO t VALUES (1)")
+        assert file.write.call_count == 2
+        storage.settle()
+        assert file.write.call_count > 64 * checkpoints.SHARE
 
 
 def test_a_nearly_full_disk_ends_the_pause(tmp_path, monkeypatch):
