@@ -29,7 +29,7 @@ MANY: Final = 500
 has met nearly all by itself, after each 700."""
 
 _SAMPLED_ROWS: Final = 8
-_ROWS_PER_CALL: Final = 5000
+_ROWS_PER_CALL: Final = 500
 
 
 def untrack_rows(rows: Collection[Any]) -> None:

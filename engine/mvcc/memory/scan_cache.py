@@ -17,16 +17,17 @@ count towards the memory limit, are cached only if they fit, and are evicted whe
 """
 
 from array import array
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from decimal import Decimal
+from itertools import islice
 from math import isnan
 from operator import itemgetter
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.base import fixed_point
 from exdbsql.engine.mvcc.base.atomic import copy_of
-from exdbsql.engine.mvcc.base.gc_tuning import untrack
+from exdbsql.engine.mvcc.base.gc_tuning import MANY, untrack, untrack_each
 from exdbsql.engine.mvcc.base.versions import ROWS, Key, Row
 from exdbsql.engine.mvcc.memory.rows import MemoryRows
 from exdbsql.engine.mvcc.memory.scan_replay import NUMBER_BYTES, ScanCache, applied, replayed
@@ -166,7 +167,7 @@ def _shared(
         else:
             try:
                 rows = store._rows.values()
-                made = list(rows if position == ROWS else map(itemgetter(position), rows))
+                made = _listed(store, rows) if position == ROWS else list(map(itemgetter(position), rows))
             except RuntimeError:  # a commit came between the making of the iterator and the first row
                 return None
             if store.table.changed_at != changed_at:
@@ -179,6 +180,18 @@ def _shared(
             scans.lists[position] = len(scans.steps), made
         found.append(made)
     return scans, found
+
+
+def _listed(store: MemoryRows, rows: Iterable[Row]) -> list[Row]:
+    """Rows that are converted on reading are new objects, which each full collection would visit."""
+    if type(store._rows) is dict:
+        return list(rows)
+    made, rest = list[Row](), iter(rows)
+    untrack(made)
+    while batch := list(islice(rest, MANY)):
+        untrack_each(batch)
+        made += batch
+    return made
 
 
 def _keep_keys(store: MemoryRows, scans: ScanCache, room: int | None) -> None:
