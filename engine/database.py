@@ -5,6 +5,7 @@ the tables and publishes versions.
 """
 
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from exdbsql.engine.ddl.ddl_commits import apply_with_ddl, commit_with_ddl, note_index_keys, prepare_with_ddl
@@ -112,7 +113,7 @@ class Database(EngineState):
             spill_for_commit(transaction)
         if transaction.has_spilled:
             transaction.has_spilled = False
-            with rehearsed_locally(self, transaction):
+            with self._counting_log(transaction), rehearsed_locally(self, transaction):
                 self.commit_locally(transaction)
             return
         if has_files:
@@ -120,7 +121,8 @@ class Database(EngineState):
         if transaction.catalog is not None:
             if self.in_cluster:
                 raise InternalError("DDL in a cluster must use the replicated log")
-            commit_with_ddl(self, transaction, transaction.catalog)
+            with self._counting_log(transaction):
+                commit_with_ddl(self, transaction, transaction.catalog)
             self._prune_if_wanted()
             return
         if needs_keys:
@@ -131,6 +133,7 @@ class Database(EngineState):
         try:
             with self.commit_lock:
                 version, position = self.head
+                log_end = 0 if (redo := self.redo) is None else redo.end  # Only here, no other commit adds to it.
                 # If nothing was committed since the snapshot, the checks of the statements still hold.
                 is_valid = (
                     version == transaction.snapshot
@@ -149,6 +152,8 @@ class Database(EngineState):
                 elif changes := commits.changes_of(transaction):
                     self._validate(transaction, changes)
                     self.publish(changes, position, None, (), False, transaction)
+                if redo is not None:
+                    transaction.logged_bytes = redo.end - log_end
         except _AlteredTableError:
             follow_remote_ddl(transaction)
             self.commit_locally(transaction)
@@ -158,6 +163,13 @@ class Database(EngineState):
         transaction.is_open = False  # `publish` has released the snapshot
         if self.prune_wanted:
             self.prune()
+
+    @contextmanager
+    def _counting_log(self, transaction: Transaction) -> Iterator[None]:
+        log_end = 0 if (redo := self.redo) is None else redo.end
+        yield
+        if redo is not None:
+            transaction.logged_bytes = redo.end - log_end
 
     def _validate(self, transaction: Transaction, changes: Changes) -> None:
         if transaction.snapshot < self.altered_at and must_follow(transaction):

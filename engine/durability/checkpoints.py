@@ -1,7 +1,7 @@
 """Writes checkpoints incrementally while commits continue.
 
-A checkpoint reads a snapshot and blocks no transaction. Each committing thread writes a
-part, in proportion to the log's growth and to its own commit. Log size and recovery time thus stay proportional to the database size.
+A checkpoint reads a snapshot and blocks no transaction. Each committing thread writes a part, in proportion to what it
+has logged. Log size and recovery time thus stay proportional to the database size.
 Schema changes count by the time that their replay would take (:mod:`exdbsql.engine.durability.replay_cost`).
 
 With tables on disk, a checkpoint can become due without a commit (:mod:`exdbsql.engine.durability.disk_schedule`). A
@@ -50,7 +50,7 @@ SHARE: Final = 4
 """So many bytes of a checkpoint are written for each that a commit has added to the log."""
 
 _COVERED_PER_OWN: Final = 16
-"""A commit covers at most so many times its own bytes of log. The surplus is for concurrent commits that wrote no part."""
+"""A commit covers at most so many times its own bytes of log. The surplus covers commits that wrote no part."""
 
 BRIEF: Final = 512 << 10
 """The bytes of a checkpoint that a brief call writes at most, apart from finishing a record."""
@@ -272,7 +272,7 @@ class Checkpoints:
         """Write the next part of the checkpoint, unless another thread is doing so.
 
         With `is_brief`, a large share is left to later calls, which the caller must make also while nothing is committed.
-        A commit passes the `own_bytes` that it has logged, so that a small one does not write the share of a large one.
+        A commit passes its `own_bytes` in the log, so that a small one does not write the share of a large one.
         """
         if self._is_beginning:  # the thread may have been quicker than the commit that made the checkpoint due
             with self._writing:

@@ -73,7 +73,6 @@ class Redo:
 
     Attributes:
         written: the log offset after the last record.
-        record_bytes: the size of that record. The parts of large commits do not count.
         sequences_end: the offset that must be synced before a sequence value is returned.
     """
 
@@ -81,9 +80,14 @@ class Redo:
         self._by_column = by_column
         self._database = database
         self._log = log
-        self.written = self.record_bytes = 0
+        self.written = 0
         self.sequences_end = 0
         self._ahead: dict[int, int] = {}  # by number, the segment that has all its parts
+
+    @property
+    def end(self) -> int:
+        """The log offset after all records, also the parts of large commits. It needs no lock."""
+        return self._log.end
 
     def keeps(self, store: "StoredTable") -> bool:
         """Whether changes of this table are written here."""
@@ -95,8 +99,7 @@ class Redo:
         self._log.stop(failure)
 
     def _write(self, record: list[Any]) -> None:
-        self._append(data := pack(record))
-        self.record_bytes = len(data)
+        self._append(pack(record))
 
     def _append(self, record: bytes) -> None:
         self._log.append(record)

@@ -107,6 +107,7 @@ class Transaction(Reads):
         is_read_only: whether writes are rejected.
         isolation: "read committed", "repeatable read" or "serializable".
         bytes_bound: an upper estimate of the size of its writes in memory. Without a memory limit it may be 0.
+        logged_bytes: how much the write-ahead log grew during its commit, unless that used the replicated log.
         review_offset, has_spilled, is_bulk: see :mod:`.large.spilling`.
         is_open: whether it has neither committed nor rolled back.
         catalog: its private catalog after DDL, or None.
@@ -153,6 +154,7 @@ class Transaction(Reads):
     locker: "RowLocker"
 
     # Most transactions never change these attributes, so creating one does not assign them.
+    logged_bytes = 0
     began_at: datetime | None = None
     start_times: StartTimes | None = None
     shared: ReadSet | None = None

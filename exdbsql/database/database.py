@@ -270,8 +270,7 @@ class Database:
 
     def _flush(self, transaction: Transaction, sync: bool) -> None:
         if (storage := self.group_commit or self.storage) is not None:
-            redo = None if transaction.has_spilled else self.engine.redo
-            storage.settle(wait=sync, own_bytes=None if redo is None else redo.record_bytes)
+            storage.settle(wait=sync, own_bytes=transaction.logged_bytes)
 
     def require_quorum(self) -> None:
         """Refuse the first write to a replicated table where its commit could not succeed.

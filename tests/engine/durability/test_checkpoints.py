@@ -9,6 +9,7 @@ import exdbsql
 from exdbsql.engine.disk.ticker import Ticker
 from exdbsql.engine.durability import checkpoints
 from exdbsql.engine.durability.storage import Storage
+from exdbsql.engine.placement import settings
 
 RECORDS = 16
 
@@ -61,19 +62,31 @@ def test_a_long_step_is_followed_by_a_pause(tmp_path, monkeypatch, passed_s, log
         assert file.write.call_count == 2 + goes_on
 
 
-def test_a_small_commit_leaves_the_share_of_a_large_one(tmp_path, monkeypatch):
-    file, record = Mock(), bytes(1 << 14)
+@pytest.mark.parametrize("first", ["SELECT 1", "CREATE TABLE u (n int)"])
+@pytest.mark.parametrize("rows", [300, pytest.param(3000, marks=pytest.mark.rocksdb)], ids=["one record", "parts"])
+def test_each_commit_writes_its_own_share(tmp_path, monkeypatch, first, rows):
+    file, record = Mock(), bytes(1 << 12)
     monkeypatch.setattr(checkpoints, "Ticker", Mock(Ticker))
+    monkeypatch.setattr(checkpoints.Checkpoints, "_pay_for_ddl", lambda _: 0)
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk" if rows > 300 else "memory", spill=10_000))
     with closing(exdbsql.connect(tmp_path / "db")) as con:
         con.autocommit = True
-        con.execute("CREATE TABLE t (n int)")
+        con.execute("CREATE TABLE t (a text)")
+        con.execute("CREATE TEMPORARY TABLE scratch (n int)")
         storage = con.session.coordination.database.storage
-        storage._checkpoints.begin(lambda: (file, b"head", (record for _ in range(1000))))
-        storage._log.append(bytes(64 * len(record)))
-        con.execute("INSERT INTO t VALUES (1)")
-        assert file.write.call_count == 2
-        storage.settle()
-        assert file.write.call_count > 64 * checkpoints.SHARE
+        storage._checkpoints.begin(lambda: (file, b"head", (record for _ in range(10_000))))
+
+        def written_by(*texts):
+            file.write.reset_mock()
+            for text in texts:
+                con.execute(text)
+            return file.write.call_count * len(record)
+
+        load = f"INSERT INTO t SELECT md5(i::text) FROM generate_series(1, {rows}) AS i"
+        assert written_by("BEGIN", first, load, "COMMIT") >= checkpoints.SHARE * 32 * rows
+        storage._log.append(bytes(1 << 20))  # like the parts of another commit
+        assert written_by("INSERT INTO scratch VALUES (1)") <= len(record)
+        assert written_by("INSERT INTO t VALUES ('')") <= 2 * len(record)
 
 
 def test_a_nearly_full_disk_ends_the_pause(tmp_path, monkeypatch):
