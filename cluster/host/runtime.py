@@ -653,9 +653,8 @@ class Runtime:
         elif kind in (ASK_APPLIED, APPLIED):
             self.ready_loop.tell_now()
             self.apply_wait.received(node_id, frame)
-            sites = self.replica.core.sites
-            if kind == ASK_APPLIED and node_id not in sites.ids:  # That voter may wait for the sites too.
-                self._hasten(sites.ids - sites.confined, frame[2])
+            if kind == ASK_APPLIED and node_id not in self.status.sites:  # That node may wait for the sites too.
+                self._hasten(self.status.awaited_sites, frame[2])
         else:
             raise ProtocolError(f"unknown kind of frame {kind}")
 

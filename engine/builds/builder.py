@@ -79,7 +79,8 @@ class Builds:
         keep_alive: on the origin, keeps the other nodes from discarding their builds during a long wait.
         on_close: what `close` calls.
         progress: the phase, and its rows done and in total. None while no work is running.
-        elapsed_s: on the origin, how long it has taken to rehearse and to send rows, with pauses.
+        elapsed_s: on the origin, how long it has taken to rehearse and to send rows, without `site_waits_s`.
+        site_waits_s: how long it has waited for sites while it sent rows.
     """
 
     def __init__(self) -> None:
@@ -93,7 +94,7 @@ class Builds:
         self.on_close: list[Callable[[], object]] = []
         self.kept: list[_Kept] = []
         self.progress: tuple[str, int, int] | None = None
-        self.elapsed_s = 0.0
+        self.elapsed_s = self.site_waits_s = 0.0
 
     def find(self, recipe: object, fresh: Build) -> _Kept | None:
         """Return a usable build of a recipe that can stand for `fresh`, or None. Its source must not change meanwhile."""

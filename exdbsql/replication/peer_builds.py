@@ -3,7 +3,7 @@
 The origin polls each active member with peer calls, outside the log. A member that does not know the rehearsal receives
 its plan and runs it in a thread. It then follows the commits until the entry claims the builds. The origin proposes the
 entry when all members that answer are ready. Lost members (R19) and confined sites take no part. Other sites may be
-slow, so the origin gives them only twice the time of its own preparation.
+slow, so in all the origin waits for them at most twice as long as its own preparation takes.
 
 Nothing here can change an outcome. A node that misses the rehearsal runs it when the entry arrives.
 
@@ -28,13 +28,11 @@ POLL_S: Final = 0.02
 SILENCE_S: Final = 3.0
 """The origin does not wait for a member that has not answered for this long."""
 
-SITE_POLLS_PER_S: Final = 200
 SITE_POLL_S: Final = 0.1
-"""A site is polled at this interval, or less often if all sites together would exceed `SITE_POLLS_PER_S`."""
 SITE_START_S: Final = 1.0
-"""From this long after the announcement, the origin waits only for sites that report progress. Others lag in the log."""
+"""A site that reports no progress this long after the announcement lags in the log, and is not awaited."""
 SITE_PLAN_BYTES: Final = 256 << 10
-"""Sites get no longer plan, because it would hold up the log and the heartbeats on a slow link."""
+"""A longer plan is not sent to sites, because it would hold up the log and the heartbeats on a slow link."""
 
 KEPT_S: Final = 30.0
 """A member discards a rehearsal that the origin has not polled for this long."""
@@ -196,23 +194,23 @@ class Announcement:
         if monotonic() > self._polled + SILENCE_S / 10:
             self.poll()
 
-    def awaited(self, own_s: float) -> list[tuple[int, int, int]]:
-        """Like `poll`, but without the sites that are too slow. The origin's own preparation has taken `own_s`."""
+    def awaited(self, sites_s: float) -> list[tuple[int, int, int]]:
+        """Like `poll`, but without the sites that are too slow. They have `sites_s` from the announcement on."""
         busy, sites, elapsed_s = self.poll(), self._node.status().sites, monotonic() - self._began
         return [
             (node_id, done, total)
             for node_id, done, total in busy
-            if node_id not in sites or (elapsed_s < 2 * own_s and (total or elapsed_s < SITE_START_S))
+            if node_id not in sites or (elapsed_s < sites_s and (total or elapsed_s < SITE_START_S))
         ]
 
     def poll(self) -> list[tuple[int, int, int]]:
         """Ask the members without waiting. Return the node id, rows done and total of each that is still busy."""
         busy, self._polled = [], monotonic()
         status = self._node.status()
-        site_interval_s = max(SITE_POLL_S, len(status.sites) / SITE_POLLS_PER_S)
-        for node_id in sorted(status.awaited - (set() if self._fits_sites else status.sites) - {status.node_id}):
-            member, is_site = self._members.setdefault(node_id, _Member()), node_id in status.sites
-            if self._is_busy(node_id, member, site_interval_s if is_site else 0):
+        sites = status.awaited_sites if self._fits_sites else frozenset()
+        for node_id in sorted((status.awaited - status.sites - {status.node_id}) | sites):
+            member = self._members.setdefault(node_id, _Member())
+            if self._is_busy(node_id, member, SITE_POLL_S if node_id in sites else 0):
                 busy.append((node_id, *(member.state or (False, 0, 0))[1:]))
         return busy
 

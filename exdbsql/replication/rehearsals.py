@@ -121,9 +121,9 @@ def _announce(
 
 
 def _wait_for_members(announcement: Announcement, rehearsal: Rehearsal, builds: Builds) -> None:
-    began, own_s = monotonic(), builds.elapsed_s
+    began, sites_s = monotonic(), 2 * builds.elapsed_s - builds.site_waits_s
     with blocking():
-        while awaited := announcement.awaited(own_s):
+        while awaited := announcement.awaited(sites_s):
             node_id, done, total = awaited[0]
             sleep(min(POLL_S, POLL_S / 20 + monotonic() - began))
             give_way()

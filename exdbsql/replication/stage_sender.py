@@ -1,7 +1,7 @@
 """Sends the parts of this node's large commits through the log, and discards abandoned stages (R17).
 
 Once other transactions have committed, the origin waits for the healthy members after each part. It waits for sites
-only while they keep up.
+only while they keep up, and for a limited time.
 """
 
 import secrets
@@ -29,10 +29,13 @@ WAITING_PARTS: Final = 2
 
 LAG_PARTS: Final = 16
 LAG_S: Final = 2.0
-"""After so many parts, the origin waits so long for the slowest member. A member that fell behind would need a snapshot."""
+"""After so many parts, the origin waits so long for the slowest member, which could otherwise need a snapshot.
+
+It stops waiting for a site that lags by so long.
+"""
 
 SITE_GRACE_S: Final = 0.5
-"""In all, the origin waits for sites at most this long, plus twice the time that the stage takes otherwise."""
+"""In all, the origin waits for sites at most this long, plus the time that the stage takes otherwise."""
 
 ABANDONED_S: Final = 60.0
 """A stage is discarded when its origin has been disconnected from the leader for this long."""
@@ -43,33 +46,38 @@ POLL_S: Final = 0.05
 class _SiteLag:
     """Keeps the trusted sites close behind one stage, because their commits queue behind its parts.
 
-    A site that lags by `LAG_S` is left behind for good, so a slow link delays mainly its own site.
+    Attributes:
+        waited_s: the time of all waits.
     """
 
     def __init__(self, node: Any) -> None:
         self._node = node
         self._began = self._asked_at = monotonic()
-        self._waited_s = 0.0
+        self.waited_s = 0.0
         self._asked: dict[int, Sending] = {}
         self._behind: set[int] = set()
+
+    @property
+    def worked_s(self) -> float:
+        """The time so far, without the waits."""
+        return monotonic() - self._began - self.waited_s
 
     def wait(self) -> None:
         """Wait for the sites to apply the parts so far. If time runs out, the next call continues that wait."""
         if not self._asked:
             self._ask()
         now = monotonic()
-        worked_s = now - self._began - self._waited_s
-        end = min(self._asked_at + LAG_S, now + SITE_GRACE_S + 2 * worked_s - self._waited_s)
+        end = min(self._asked_at + LAG_S, now + SITE_GRACE_S + self.worked_s - self.waited_s)
         with blocking():
             self._asked = {site: one for site, one in self._asked.items() if not one.wait(max(0, end - monotonic()))}
-        self._waited_s += monotonic() - now
+        self.waited_s += monotonic() - now
         if monotonic() >= self._asked_at + LAG_S:
             self._behind.update(self._asked)
             self._asked = {}
 
     def _ask(self) -> None:
         status, self._asked_at = self._node.status(), monotonic()
-        sites = (status.sites & status.awaited) - self._behind - {status.node_id}
+        sites = status.awaited_sites - self._behind
         self._asked = {site: self._node.ask_applied(site) for site in sites}
         if sites and status.leader is not None:
             self._node.ask_applied(status.leader)  # It then sends the parts to the sites at once.
@@ -97,24 +105,27 @@ class StageSender:
         for writes in rows.tables.values():
             check_rows(writes)
         parts = in_pieces(rows.parts()) if self.node.feature_level >= ROW_PIECES else rows.parts()
-        began = monotonic()
-        rows.stage = self._send(token, parts, check)
-        builds.elapsed_s += monotonic() - began
+        rows.stage = self._send(token, parts, check, sites := _SiteLag(self.node))
+        builds.elapsed_s += sites.worked_s
+        builds.site_waits_s += sites.waited_s
 
-    def _send(self, token: bytes, parts: Iterable[bytes], check: Callable[[], None]) -> tuple[bytes, int]:
+    def _send(
+        self, token: bytes, parts: Iterable[bytes], check: Callable[[], None], sites: _SiteLag
+    ) -> tuple[bytes, int]:
         """Append parts to a new stage, and return its id and their number. It stays open until `release`.
 
         Args:
             token: identifies the commit.
             parts: in the order of their numbers.
             check: called before each part and during waits. It raises an error to cancel the commit.
+            sites: waits for the sites.
 
         Raises:
             ConflictError: the stage was discarded.
             NoQuorumError, ClusterStoppedError: a part was not committed.
         """
         stage_id, count, waiting = secrets.token_bytes(16), 0, deque[Sending]()
-        self._log.own_stages[stage_id], position, site_lag = token, self._log.position, _SiteLag(self.node)
+        self._log.own_stages[stage_id], position = token, self._log.position
         for number, data in enumerate(parts):
             check()
             waiting.append(self.node.send_ahead(staging_command(PART, stage_id, number, data)))
@@ -127,7 +138,7 @@ class StageSender:
                 members = status.awaited if count % LAG_PARTS else status.present
                 with suppress(ClusterError), blocking():
                     self.node.wait_applied_everywhere(LAG_S, members - status.sites)
-            site_lag.wait()
+                sites.wait()
         for sending in waiting:
             self._wait(stage_id, sending, check)
         return stage_id, count
@@ -145,7 +156,7 @@ class StageSender:
 
     def shorten(self, token: bytes, command: bytes) -> bytes:
         """Stage a long command, and return the short one that applies it. See `_send`."""
-        return staging_command(JOIN, *self._send(token, slices_of(command), lambda: None))
+        return staging_command(JOIN, *self._send(token, slices_of(command), lambda: None, _SiteLag(self.node)))
 
     def release(self, token: bytes) -> None:
         """Leave the stages of a finished commit to `discard_abandoned`, unless its entry has closed them."""

@@ -3,13 +3,16 @@
 import threading
 from random import Random
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
+from exdbsql.cluster.replica.status import MOST_AWAITED_SITES, ReplicaStatus
+from exdbsql.engine.builds.builder import Builds
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.placement import settings
 from exdbsql.replication import peer_builds, rehearsals, stage_sender
-from exdbsql.replication.peer_builds import SITE_POLLS_PER_S, SITE_START_S, Announcement
+from exdbsql.replication.peer_builds import SITE_POLL_S, SITE_START_S, Announcement
 from exdbsql.replication.stage_sender import LAG_S, SITE_GRACE_S, _SiteLag
 from waiting import DEADLINE_S, eventually
 
@@ -30,7 +33,9 @@ class Hub:
 
     def status(self):
         sites = frozenset(self.sites)
-        return SimpleNamespace(node_id=0, leader=None, sites=sites, awaited=sites | {0, *self.voters})
+        status = SimpleNamespace(node_id=0, leader=0, sites=sites, confined=set(), awaited=sites | {0, *self.voters})
+        status.awaited_sites = ReplicaStatus.awaited_sites.fget(status)
+        return status
 
     def send_part(self, took_s):
         self.now += took_s
@@ -38,6 +43,9 @@ class Hub:
             self.applied_at[site] = max(self.applied_at[site], self.now + trip_s / 2) + part_s
 
     def ask_applied(self, site):
+        self.calls.append(site)
+        if site not in self.sites:
+            return None
         at = max(self.applied_at[site] + self.sites[site][0] / 2, self.now + self.sites[site][0])
 
         def wait(timeout_s):
@@ -56,16 +64,17 @@ def test_slow_sites_cost_a_stage_a_limited_time_and_the_others_keep_up(monkeypat
     rng = Random(seed)
     part_s = rng.choice((0.005, 0.03, 0.1))
     others = [(rng.choice((0, 0.05, 0.6)), rng.choice((0, part_s, 10 * part_s, 1, NEVER))) for _ in range(seed % 4)]
-    hub = Hub(monkeypatch, dict(enumerate([(part_s / 4, 1.5 * part_s), *others], 1)))
+    hub = Hub(monkeypatch, dict(enumerate([(part_s / 4, 0.7 * part_s), *others], 1)))
     lag, began, worked_s = _SiteLag(hub), hub.now, 0.0
     for _ in range(2000):
         hub.send_part(took_s := part_s * rng.uniform(0.9, 1.1))
         worked_s, before = worked_s + took_s, hub.now
         lag.wait()
         assert hub.now - before <= LAG_S + 1e-6
-        assert hub.now - began <= 3 * worked_s + SITE_GRACE_S + 1e-6
+        assert hub.now - began <= 2 * worked_s + SITE_GRACE_S + 1e-6
         assert hub.applied_at[1] <= hub.now + 3 * part_s
-    assert lag._behind == {site for site, (_, one_s) in hub.sites.items() if one_s > 3 * part_s}
+    assert lag._behind == {site for site, (_, one_s) in hub.sites.items() if one_s > 2 * part_s}
+    assert 0 in hub.calls  # The leader sends the parts at once.
 
 
 def test_a_hung_site_delays_a_stage_once(monkeypatch):
@@ -85,20 +94,43 @@ def test_a_rehearsal_waits_for_working_sites_for_a_limited_time(monkeypatch):
 
     def awaited_after(seconds):
         hub.now = began + seconds
-        return [node_id for node_id, _, _ in announcement.awaited(10)]
+        return [node_id for node_id, _, _ in announcement.awaited(20)]
 
     assert awaited_after(SITE_START_S / 2) == [1, 2, 3]
     assert awaited_after(SITE_START_S) == awaited_after(19) == [1, 2]
     assert awaited_after(20) == [1]
 
 
-def test_many_sites_are_polled_less_often(monkeypatch):
-    hub = Hub(monkeypatch, dict.fromkeys(range(1, 501)))
+def test_both_waits_together_take_twice_the_own_time(monkeypatch):
+    hub, builds = Hub(monkeypatch, {1: (0.3, 0)}), Builds()
+    hub.states, began = {1: [False, 5, 10]}, hub.now
+    monkeypatch.setattr(rehearsals, "sleep", hub.send_part)
+    monkeypatch.setattr(rehearsals, "monotonic", lambda: hub.now)
+    monkeypatch.setattr(stage_sender, "check_rows", lambda _: None)
+    hub.feature_level, sender = 0, stage_sender.StageSender(Mock())
+    sender.node = hub
+
+    def send(token, parts, check, sites):
+        for _ in range(100):
+            hub.send_part(0.1)
+            sites.wait()
+
+    sender._send = send
+    sender.send_rows(b"token", Mock(own_builds=lambda: builds), Mock(tables={}))
+    assert hub.now - began > 19
+    rehearsals._wait_for_members(Announcement(hub, b"key", 0, b"plan"), Mock(), builds)
+    assert hub.now - began == pytest.approx(30, abs=0.1)
+
+
+@pytest.mark.parametrize("count", [MOST_AWAITED_SITES, MOST_AWAITED_SITES + 1])
+def test_sites_are_polled_seldom_and_only_if_they_are_few(monkeypatch, count):
+    hub = Hub(monkeypatch, dict.fromkeys(range(1, count + 1)))
     announcement = Announcement(hub, b"key", 0, b"plan")
-    for _ in range(500):
+    for _ in range(100):
         announcement.poll()
-        hub.now += 0.02
-    assert set(hub.calls) == set(hub.sites) and len(hub.calls) <= 10 * SITE_POLLS_PER_S
+        hub.now += SITE_POLL_S / 10
+    assert set(hub.calls) == (set(hub.sites) if count == MOST_AWAITED_SITES else set())
+    assert hub.calls.count(1) <= 10
 
 
 def test_a_long_plan_goes_only_to_the_other_members(monkeypatch):
@@ -115,7 +147,7 @@ def test_a_site_commits_replicated_rows_while_it_prepares_a_large_commit(tmp_pat
     monkeypatch.setattr(peer_builds, "SILENCE_S", DEADLINE_S)
     monkeypatch.setattr(peer_builds, "SITE_START_S", DEADLINE_S)
     awaited, pause, sales, late = Announcement.awaited, Pacing.pause, [], []
-    monkeypatch.setattr(Announcement, "awaited", lambda own, own_s: awaited(own, DEADLINE_S if own_s else 0))
+    monkeypatch.setattr(Announcement, "awaited", lambda own, sites_s: awaited(own, DEADLINE_S))
     monkeypatch.setattr(rehearsals, "_rehearse_now", lambda *given: late.append(given))
     with nodes(tmp_path, ranks=(1, 1, 0), is_disk=True, start=False) as made:
         made.start(0), made.start(1)
