@@ -2,7 +2,7 @@
 
 For a table in memory, the last step merges the prepared rows, so it grows slowly with their number. The preparation may
 add new rows in the order of their keys. A standalone database with only one session omits the preparation,
-as does recovery.
+as do recovery and a node that is closing.
 
 Other commits wait only for the last step. That step takes time for each row in these cases:
 
