@@ -133,7 +133,7 @@ class Database(EngineState):
         try:
             with self.commit_lock:
                 version, position = self.head
-                log_end = 0 if (redo := self.redo) is None else redo.end  # Only here, no other commit adds to it.
+                log_end = 0 if (redo := self.redo) is None else redo.end  # The lock excludes other commits.
                 # If nothing was committed since the snapshot, the checks of the statements still hold.
                 is_valid = (
                     version == transaction.snapshot
@@ -166,6 +166,7 @@ class Database(EngineState):
 
     @contextmanager
     def _counting_log(self, transaction: Transaction) -> Iterator[None]:
+        """Set `logged_bytes`. The records of concurrent commits count too."""
         log_end = 0 if (redo := self.redo) is None else redo.end
         yield
         if redo is not None:

@@ -195,7 +195,7 @@ class Announcement:
             self.poll()
 
     def awaited(self, sites_s: float) -> list[tuple[int, int, int]]:
-        """Like `poll`, but without the sites that are too slow. They have `sites_s` from the announcement on."""
+        """Like `poll`, but a site counts only until `sites_s` after the announcement, and only if it has begun."""
         busy, sites, elapsed_s = self.poll(), self._node.status().sites, monotonic() - self._began
         return [
             (node_id, done, total)

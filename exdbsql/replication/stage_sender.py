@@ -1,7 +1,7 @@
 """Sends the parts of this node's large commits through the log, and discards abandoned stages (R17).
 
-Once other transactions have committed, the origin waits for the healthy members after each part. It waits for sites
-only while they keep up, and for a limited time.
+The origin waits for the healthy members after every `LAG_PARTS` parts, and after each part once other transactions have
+committed. It waits for sites at the same points, but only while they keep up, and for a limited time.
 """
 
 import secrets
@@ -31,7 +31,7 @@ LAG_PARTS: Final = 16
 LAG_S: Final = 2.0
 """After so many parts, the origin waits so long for the slowest member, which could otherwise need a snapshot.
 
-It stops waiting for a site that lags by so long.
+A site that lags by `LAG_S` is not awaited for the rest of the stage.
 """
 
 SITE_GRACE_S: Final = 0.5
@@ -118,7 +118,7 @@ class StageSender:
             token: identifies the commit.
             parts: in the order of their numbers.
             check: called before each part and during waits. It raises an error to cancel the commit.
-            sites: waits for the sites.
+            sites: limits and records the waits for sites.
 
         Raises:
             ConflictError: the stage was discarded.

@@ -3,7 +3,7 @@
 import threading
 from random import Random
 from types import SimpleNamespace
-from unittest.mock import Mock
+from unittest.mock import MagicMock, Mock
 
 import pytest
 
@@ -13,7 +13,7 @@ from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.placement import settings
 from exdbsql.replication import peer_builds, rehearsals, stage_sender
 from exdbsql.replication.peer_builds import SITE_POLL_S, SITE_START_S, Announcement
-from exdbsql.replication.stage_sender import LAG_S, SITE_GRACE_S, _SiteLag
+from exdbsql.replication.stage_sender import LAG_PARTS, LAG_S, SITE_GRACE_S, _SiteLag
 from waiting import DEADLINE_S, eventually
 
 from ..real_nodes import nodes
@@ -84,6 +84,14 @@ def test_a_hung_site_delays_a_stage_once(monkeypatch):
         hub.send_part(0.1)
         lag.wait()
     assert hub.now - began <= 100 + LAG_S
+
+
+@pytest.mark.parametrize(("others_commit", "waits"), [(False, 2), (True, 2 * LAG_PARTS)])
+def test_a_stage_waits_after_each_part_only_beside_other_commits(others_commit, waits):
+    sender, sites = stage_sender.StageSender(log := MagicMock(position=0)), Mock()
+    sender.node, sender._wait = MagicMock(), Mock()
+    sender._send(b"token", [b"part"] * 2 * LAG_PARTS, lambda: setattr(log, "position", int(others_commit)), sites)
+    assert sites.wait.call_count == waits
 
 
 def test_a_rehearsal_waits_for_working_sites_for_a_limited_time(monkeypatch):
