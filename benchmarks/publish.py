@@ -37,6 +37,7 @@ STALLS = (
     "ddl_stalls.py --nodes 2 --disk --storage disk memory --memory 512MB --snapshot "
     "--only update upsert enum backfill purge exchange"
 )
+SITE_STALLS = "ddl_stalls.py --nodes 2 --sites 1 --disk --storage disk --memory 512MB --only index update enum purge"
 BRIEFLY = "--scale 1 --rounds 1 --seconds 1"
 SECTIONS = {
     "pgbench": Section("pgbench.py", f"{BRIEFLY} --clients 8"),
@@ -56,6 +57,7 @@ SECTIONS = {
     "disk": Section("disk.py", "--rows 20000 --scale 1 --rounds 1 --statement-rows 2000"),
     "billing": Section("billing.py", "--rows 2000"),
     "stalls": Section(f"{STALLS} --rows 200000 --rounds 3", "--rows 2000 --rounds 1 --only purge"),
+    "site-stalls": Section(f"{SITE_STALLS} --rows 200000 --rounds 3", "--rows 2000 --rounds 1 --only purge"),
     "disk-cluster": Section("disk_cluster.py", "--megabytes 30 --scale 1"),
     "sites": Section("sites.py", "--sites 2 --history 200 --collected 2000 --idle-seconds 1"),
     "many-sites": Section("many_sites.py", "--sites 3 --seconds 1"),
