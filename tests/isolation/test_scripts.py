@@ -106,7 +106,9 @@ class ModelNode:
 
     def status(self) -> SimpleNamespace:
         """No other member is active, so these nodes build at the entry."""
-        return SimpleNamespace(node_id=self.node_id, leader=None, awaited=set(), sites=set(), health={})
+        return SimpleNamespace(
+            node_id=self.node_id, leader=None, awaited=set(), sites=set(), awaited_sites=set(), health={}
+        )
 
     def read_mark(self) -> None:
         self.catch_up()
