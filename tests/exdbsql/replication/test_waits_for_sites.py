@@ -8,7 +8,8 @@ from unittest.mock import MagicMock, Mock
 import pytest
 
 from exdbsql.cluster.replica.status import MOST_AWAITED_SITES, ReplicaStatus
-from exdbsql.engine.builds.builder import Builds
+from exdbsql.engine.builds import builder
+from exdbsql.engine.builds.builder import Builds, Rehearsal
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.placement import settings
 from exdbsql.replication import peer_builds, rehearsals, stage_sender
@@ -139,6 +140,22 @@ def test_sites_are_polled_seldom_and_only_if_they_are_few(monkeypatch, count):
         hub.now += SITE_POLL_S / 10
     assert set(hub.calls) == (set(hub.sites) if count == MOST_AWAITED_SITES else set())
     assert hub.calls.count(1) <= 10
+
+
+def test_confined_and_lost_sites_are_not_awaited():
+    confined = frozenset(range(3, 500))
+    status = SimpleNamespace(node_id=0, sites={0, 1, 2} | confined, confined=confined, lost={2})
+    status.present = frozenset(status.sites)
+    status.awaited = ReplicaStatus.awaited.fget(status)
+    assert ReplicaStatus.awaited_sites.fget(status) == {1}
+
+
+def test_the_own_time_includes_earlier_rehearsals_but_not_the_time_between(monkeypatch):
+    builds, clock = Builds(), iter((0, 1, 3, 100, 104))
+    monkeypatch.setattr(builder, "monotonic", lambda: next(clock))
+    Rehearsal(builds, threading.Lock()).run("statement", 2, (1, 1))
+    Rehearsal(builds, threading.Lock()).run("commit", 1, (1,))
+    assert builds.elapsed_s == 7
 
 
 def test_a_long_plan_goes_only_to_the_other_members(monkeypatch):
