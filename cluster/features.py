@@ -66,6 +66,9 @@ HEALTH_REPORTS: Final = 4
 CONFINED_SITES: Final = 4
 """The admissions of confined sites."""
 
+RELAYED_BUILDS: Final = 4
+"""Members fetch the plan of a rehearsal, and the leader acts for the origin towards sites."""
+
 SUPPORTED_LEVEL: Final = 4
 """The highest level of this version. A level includes all lower ones."""
 

@@ -426,10 +426,12 @@ class ClusterNode:
         return request
 
     def send_to_peer(self, node_id: int, arguments: list[object]) -> Request:
-        """Send a request to another node's service without waiting. The result is its reply or an error."""
+        """Send a request to the service of a node, also this one, without waiting. The result is a reply or an error."""
 
         def send(request: Request) -> None:
-            if self._runtime.replica.core.sites.is_gated(node_id):
+            if node_id == self.node_id and (service := self._runtime.peer_calls.service) is not None:
+                request.settle(service.answer(node_id, arguments))
+            elif self._runtime.replica.core.sites.is_gated(node_id):
                 request.settle(
                     ClusterError(f"node {self.node_id if self.params.confined else node_id} is a confined site")
                 )

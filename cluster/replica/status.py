@@ -10,9 +10,6 @@ from exdbsql.cluster.core.phases import ASKING, ENDED, FOUNDED, IN_CLUSTER, NORM
 from exdbsql.cluster.core.raft import Core
 from exdbsql.cluster.core.ready import OutcomesDiffer
 
-MOST_AWAITED_SITES: Final = 32
-"""With more trusted sites, the messages to each would cost the hub too much."""
-
 _REPORTED_BYTES: Final = 1_000_000
 
 
@@ -73,10 +70,9 @@ class ReplicaStatus:
         return self.present - self.lost - self.confined
 
     @property
-    def awaited_sites(self) -> frozenset[int]:
-        """The other nodes that are sites, and for which a large commit may wait for a limited time."""
-        trusted = self.sites - self.confined
-        return (trusted & self.awaited) - {self.node_id} if len(trusted) <= MOST_AWAITED_SITES else frozenset()
+    def learners(self) -> frozenset[int]:
+        """The members without a rank. They include the sites, whether connected or not."""
+        return frozenset(member.node_id for member in self.members if not member.rank)
 
 
 @dataclass(frozen=True, slots=True)

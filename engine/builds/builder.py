@@ -74,12 +74,13 @@ class Builds:
         is_busy: on a member, whether a thread has yet to finish or abandon the rehearsal.
         is_awaited: on a member, whether the entry is being applied. The rehearsal then does not depend on its origin.
         key: on the origin, the name of the commit's rehearsal, once that has begun.
+        plan: what this node has announced under that name, for other nodes to fetch.
         ahead: on the origin, the chunks of computed values that the log has already, by table id.
         segment: in a standalone database, the segment of the write-ahead log that has them.
         keep_alive: on the origin, keeps the other nodes from discarding their builds during a long wait.
         on_close: what `close` calls.
         progress: the phase, and its rows done and in total. None while no work is running.
-        elapsed_s: on the origin, how long it has taken to rehearse and to send rows, without `site_waits_s`.
+        elapsed_s: how long this node has taken to rehearse and to send rows, without `site_waits_s`.
         site_waits_s: how long it has waited for sites while it sent rows.
     """
 
@@ -87,7 +88,7 @@ class Builds:
         self.lock = new_lock()
         self._handover = new_lock()
         self.is_closed = self.is_busy = self.is_awaited = False
-        self.key = b""
+        self.key = self.plan = b""
         self.ahead: Mapping[int, list[bytes]] = {}
         self.segment = -1
         self.keep_alive: Callable[[], None] = lambda: None

@@ -1,9 +1,14 @@
 """Lets all nodes rehearse a schema change or a large commit before its entry is proposed (R15).
 
-The origin polls each active member with peer calls, outside the log. A member that does not know the rehearsal receives
+The origin polls each active member with peer calls, outside the log. A member that does not know the rehearsal fetches
 its plan and runs it in a thread. It then follows the commits until the entry claims the builds. The origin proposes the
 entry when all members that answer are ready. Lost members (R19) and confined sites take no part. Other sites may be
 slow, so in all the origin waits for them at most twice as long as its own preparation takes.
+
+A site is linked only to the voters. If the origin is a learner, the leader therefore relays the announcement to the other
+learners, and is ready only when it has waited for them in the same way.
+
+Below level `RELAYED_BUILDS`, the announcement contains the plan, and sites take no part.
 
 Nothing here can change an outcome. A node that misses the rehearsal runs it when the entry arrives.
 
@@ -12,10 +17,12 @@ disconnects before they are finished, or is silent for 30 seconds.
 """
 
 import logging
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from time import monotonic, sleep
 from typing import Any, Final, Protocol
 
+from exdbsql.cluster.features import RELAYED_BUILDS
 from exdbsql.cluster.host.peer_calls import PeerService
 from exdbsql.engine.builds.builder import AbandonedError, Builds, Rehearsal
 from exdbsql.engine.builds.pacing import Pacing
@@ -29,10 +36,13 @@ SILENCE_S: Final = 3.0
 """The origin does not wait for a member that has not answered for this long."""
 
 SITE_POLL_S: Final = 0.1
+SITES_PER_POLL: Final = 32
+"""With more sites than this, the interval between two polls of one site grows in proportion."""
 SITE_START_S: Final = 1.0
-"""A site that reports no progress this long after the announcement lags in the log, and is not awaited."""
-SITE_PLAN_BYTES: Final = 256 << 10
-"""A longer plan is not sent to sites, because it would hold up the log and the heartbeats on a slow link."""
+"""A site that reports no progress this long after its first poll lags in the log, and is not awaited."""
+
+SLICE_BYTES: Final = 256 << 10
+"""A member fetches one slice of the plan at a time, so that the log and the heartbeats share a slow link with it."""
 
 KEPT_S: Final = 30.0
 """A member discards a rehearsal that the origin has not polled for this long."""
@@ -44,6 +54,7 @@ FAILURES: Final = Error, RecursionError, MemoryError, ImportError
 """These end only a member's rehearsal. The entry then does the work, and decides."""
 
 _START: Final = "start builds"
+_FETCH: Final = "fetch plan"
 _POLL: Final = "poll builds"
 _END: Final = "end builds"
 
@@ -64,13 +75,18 @@ class AppliedLog(Protocol):
 
 @dataclass(slots=True)
 class _Job:
-    """One rehearsal on a member. It starts at the log position `starts_at`, and is useless from `ends_at` on."""
+    """One rehearsal on a member. It starts at the log position `starts_at`, and is useless from `ends_at` on.
+
+    `origin` has announced it. On the leader, `relay` passes that on, and `awaits_relay` says that a member is not ready.
+    """
 
     origin: int
     starts_at: int
     ends_at: int | None = None
     polled: float = field(default_factory=monotonic)
     builds: Builds = field(default_factory=Builds)
+    relay: "Announcement | None" = None
+    awaits_relay: bool = False
 
 
 class BuildService:
@@ -79,15 +95,16 @@ class BuildService:
     Args:
         engine: the database.
         applied: its state machine.
+        node: returns the cluster node.
         fallback: the next service.
     """
 
-    def __init__(self, engine: Engine, applied: AppliedLog, fallback: PeerService) -> None:
-        self._engine, self._applied, self._fallback = engine, applied, fallback
+    def __init__(self, engine: Engine, applied: AppliedLog, node: Callable[[], Any], fallback: PeerService) -> None:
+        self._engine, self._applied, self._node, self._fallback = engine, applied, node, fallback
         self._jobs: dict[bytes, _Job] = {}
 
     def answer(self, node_id: int, arguments: list[Any]) -> Any:
-        """Return whether a rehearsal is ready and its rows done and in total, or None if it is unknown."""
+        """Return a slice of a plan, or whether a rehearsal is ready and its rows done and in total. None if unknown."""
         match arguments:
             case [str(kind), bytes(key), int(position), bytes(plan)] if kind == _START:
                 if key not in self._jobs:
@@ -99,6 +116,9 @@ class BuildService:
                     except RuntimeError:  # The entry builds what was not rehearsed.
                         self._end(key, job)
                 return self._state(key)
+            case [str(kind), bytes(key), int(start)] if kind == _FETCH:
+                builds = self._engine.rehearsals.get(key)
+                return builds.plan[start : start + SLICE_BYTES] if builds is not None and builds.plan else None
             case [str(kind), bytes(key)] if kind == _POLL:
                 return self._state(key)
             case [str(kind), bytes(key), int(position)] if kind == _END:
@@ -112,7 +132,7 @@ class BuildService:
         if job is None:
             return None
         job.polled = monotonic()
-        return [not job.builds.is_busy, *(job.builds.progress or ("", 0, 0))[1:]]
+        return [not (job.builds.is_busy or job.awaits_relay), *(job.builds.progress or ("", 0, 0))[1:]]
 
     def peer_lost(self, node_id: int) -> None:
         """Stop the node's unfinished rehearsals. The entry of a finished one may be on its way."""
@@ -134,15 +154,21 @@ class BuildService:
             is_forgotten = monotonic() > job.polled + KEPT_S and not job.builds.is_awaited
             if has_ended or is_forgotten or job.builds.is_closed:
                 raise AbandonedError
+            if job.relay is not None:
+                job.relay.keep_alive()
 
         try:
             while self._applied.position < job.starts_at and not job.builds.is_awaited:
                 check_wanted()
                 sleep(POLL_S)
+            plan = plan or self._fetch(key, job, check_wanted)
+            self._relay(key, job, plan)
             rehearsal = Rehearsal(job.builds, engine.commit_lock, check_wanted, Pacing(engine))
             self._applied.rehearse(plan, rehearsal)
+            sites_s = 2 * job.builds.elapsed_s
             while True:
                 rehearsal.catch_up()
+                job.awaits_relay = job.relay is not None and bool(job.relay.awaited(sites_s))
                 job.builds.is_busy = False
                 sleep(POLL_S)
                 check_wanted()
@@ -153,9 +179,32 @@ class BuildService:
         finally:
             self._end(key, job)
 
+    def _fetch(self, key: bytes, job: _Job, check_wanted: Callable[[], None]) -> bytes:
+        """Return the plan. Raises AbandonedError, also once the entry is being applied, which must not wait for this."""
+        job.builds.progress, plan = ("receiving the plan", 0, 1), bytearray()
+        while True:
+            request = self._node().send_to_peer(job.origin, [_FETCH, key, len(plan)])
+            while not (job.builds.is_awaited or request.wait(POLL_S)):
+                check_wanted()
+            if job.builds.is_awaited or not isinstance(request.result, bytes):
+                raise AbandonedError
+            plan += request.result
+            if len(request.result) < SLICE_BYTES:
+                return bytes(plan)
+
+    def _relay(self, key: bytes, job: _Job, plan: bytes) -> None:
+        node = self._node()
+        status = node.status()
+        if status.leader == status.node_id and job.origin in status.learners and node.feature_level >= RELAYED_BUILDS:
+            job.builds.plan = plan
+            job.relay = Announcement(node, key, job.starts_at, plan, status.learners - {job.origin})
+            job.relay.poll()
+
     def _end(self, key: bytes, job: _Job) -> None:
         self._engine.rehearsals.pop(key, None)
         try:
+            if job.relay is not None and job.ends_at is not None:
+                job.relay.end(job.ends_at)
             job.builds.close()
         finally:
             del self._jobs[key]
@@ -179,14 +228,15 @@ class Announcement:
         node: the cluster node.
         key: identifies the builds, also in the entry.
         position: the log position that a member must have applied.
-        plan: the argument of the members' `rehearse`.
+        plan: the argument of the members' `rehearse`. They fetch it from the builds that have the `key`.
+        among: if given, only these members take part.
     """
 
-    def __init__(self, node: Any, key: bytes, position: int, plan: bytes) -> None:
-        self._node, self._key = node, key
-        self._start: list[object] = [_START, key, position, plan]
+    def __init__(self, node: Any, key: bytes, position: int, plan: bytes, among: frozenset[int] | None = None) -> None:
+        self._node, self._key, self._among = node, key, among
+        self._is_fetched = node.feature_level >= RELAYED_BUILDS
+        self._start: list[object] = [_START, key, position, b"" if self._is_fetched else plan]
         self._members: dict[int, _Member] = {}
-        self._fits_sites = len(plan) <= SITE_PLAN_BYTES
         self._began, self._polled = monotonic(), 0.0
 
     def keep_alive(self) -> None:
@@ -197,20 +247,22 @@ class Announcement:
     def awaited(self, sites_s: float) -> list[tuple[int, int, int]]:
         """Like `poll`, but a site counts only until `sites_s` after the announcement, and only if it has begun."""
         busy, sites, elapsed_s = self.poll(), self._node.status().sites, monotonic() - self._began
+        start_s = SITE_START_S + _site_poll_s(sites)
         return [
             (node_id, done, total)
             for node_id, done, total in busy
-            if node_id not in sites or (elapsed_s < sites_s and (total or elapsed_s < SITE_START_S))
+            if node_id not in sites or (elapsed_s < sites_s and (total or elapsed_s < start_s))
         ]
 
     def poll(self) -> list[tuple[int, int, int]]:
         """Ask the members without waiting. Return the node id, rows done and total of each that is still busy."""
         busy, self._polled = [], monotonic()
         status = self._node.status()
-        sites = status.awaited_sites if self._fits_sites else frozenset()
-        for node_id in sorted((status.awaited - status.sites - {status.node_id}) | sites):
+        members = (status.awaited if self._among is None else status.awaited & self._among) - {status.node_id}
+        site_poll_s = _site_poll_s(status.sites)
+        for node_id in sorted(members if self._is_fetched else members - status.sites):
             member = self._members.setdefault(node_id, _Member())
-            if self._is_busy(node_id, member, SITE_POLL_S if node_id in sites else 0):
+            if self._is_busy(node_id, member, site_poll_s if node_id in status.sites else 0):
                 busy.append((node_id, *(member.state or (False, 0, 0))[1:]))
         return busy
 
@@ -234,3 +286,7 @@ class Announcement:
         """Tell the members that no entry after `position` needs the builds."""
         for node_id in self._members:
             self._node.send_to_peer(node_id, [_END, self._key, position])
+
+
+def _site_poll_s(sites: frozenset[int]) -> float:
+    return SITE_POLL_S * max(1, len(sites) / SITES_PER_POLL)

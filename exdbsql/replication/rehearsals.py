@@ -6,7 +6,7 @@
 
 The plan of a staged commit (R17) follows its parts. It names the stage, and has the other writes.
 
-A node that is sick, slow or not linked to the origin can miss the plan. It then rehearses when the entry arrives.
+A sick node or a slow site can miss the plan. It then rehearses when the entry arrives.
 
 A standalone database rehearses alone. If it is durable, the parts are records of its write-ahead log.
 """
@@ -114,6 +114,7 @@ def _announce(
             plan = plan_of(resolved, builds.ahead, written)
     if plan is None or len(plan) > PLAN_BYTES:
         return None
+    builds.plan = plan
     announcement = Announcement(peers.node, builds.key, peers.log.position_for(builds.key), plan)
     builds.on_close.append(lambda: announcement.end(peers.log.position_for(builds.key)))
     announcement.poll()

@@ -65,6 +65,7 @@ from exdbsql.replication.peer_builds import BuildService
 from exdbsql.replication.quorum_space import quorum_shortage
 from exdbsql.replication.ranges.keeper import RangeKeeper
 from exdbsql.replication.rehearsals import Peers, rehearse_commit
+from exdbsql.replication.site_lag import LagService
 from exdbsql.replication.sql_addresses import SqlAddresses
 from exdbsql.replication.stage_sender import ENTRY_BYTES, StageSender
 from exdbsql.replication.staged_rows import OutgoingRows
@@ -163,8 +164,8 @@ class Replication:
         self._relay = NotificationRelay(self.log)
         self.log.broker.relay = self._relay_notifications
         self._part_prefix = early_data.new_token_prefix(node_id)
-        self._builds = BuildService(engine, self.log, self.log.backup_marks)
-        self.history_copies = HistoryCopies(engine, lambda: self.node, self._builds)
+        self._builds = BuildService(engine, self.log, lambda: self.node, self.log.backup_marks)
+        self.history_copies = HistoryCopies(engine, lambda: self.node, LagService(lambda: self.node, self._builds))
         self.sql_addresses = SqlAddresses(self.history_copies)
         self._ranges: RangeKeeper | None = None
         engine.sequence_log = LoggedSequences(self.ask)

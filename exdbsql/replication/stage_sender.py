@@ -1,7 +1,7 @@
 """Sends the parts of this node's large commits through the log, and discards abandoned stages (R17).
 
 The origin waits for the healthy members after every `LAG_PARTS` parts, and after each part once other transactions have
-committed. It waits for sites at the same points, but only while they keep up, and for a limited time.
+committed. It waits for sites at the same points, but only for a limited time (:mod:`.site_lag`).
 """
 
 import secrets
@@ -14,6 +14,7 @@ from typing import Any, Final
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication.early_data import Sending
 from exdbsql.replication.large_rows import ROW_PIECES, check_rows, in_pieces
+from exdbsql.replication.site_lag import LAG_S, SiteLag
 from exdbsql.replication.staged_rows import OutgoingRows
 from exdbsql.replication.stages import DISCARD, JOIN, PART, discarded_conflict, staging_command
 from exdbsql.replication.state_machine import ReplicatedStateMachine
@@ -28,59 +29,12 @@ WAITING_PARTS: Final = 2
 """Other commits queue behind at most this many parts of one stage."""
 
 LAG_PARTS: Final = 16
-LAG_S: Final = 2.0
-"""After so many parts, the origin waits so long for the slowest member, which could otherwise need a snapshot.
-
-A site that lags by `LAG_S` is not awaited for the rest of the stage.
-"""
-
-SITE_GRACE_S: Final = 0.5
-"""In all, the origin waits for sites at most this long, plus the time that the stage takes otherwise."""
+"""After so many parts, the origin waits for the slowest member, which could otherwise need a snapshot."""
 
 ABANDONED_S: Final = 60.0
 """A stage is discarded when its origin has been disconnected from the leader for this long."""
 
 POLL_S: Final = 0.05
-
-
-class _SiteLag:
-    """Keeps the trusted sites close behind one stage, because their commits queue behind its parts.
-
-    Attributes:
-        waited_s: the time of all waits.
-    """
-
-    def __init__(self, node: Any) -> None:
-        self._node = node
-        self._began = self._asked_at = monotonic()
-        self.waited_s = 0.0
-        self._asked: dict[int, Sending] = {}
-        self._behind: set[int] = set()
-
-    @property
-    def worked_s(self) -> float:
-        """The time so far, without the waits."""
-        return monotonic() - self._began - self.waited_s
-
-    def wait(self) -> None:
-        """Wait for the sites to apply the parts so far. If time runs out, the next call continues that wait."""
-        if not self._asked:
-            self._ask()
-        now = monotonic()
-        end = min(self._asked_at + LAG_S, now + SITE_GRACE_S + self.worked_s - self.waited_s)
-        with blocking():
-            self._asked = {site: one for site, one in self._asked.items() if not one.wait(max(0, end - monotonic()))}
-        self.waited_s += monotonic() - now
-        if monotonic() >= self._asked_at + LAG_S:
-            self._behind.update(self._asked)
-            self._asked = {}
-
-    def _ask(self) -> None:
-        status, self._asked_at = self._node.status(), monotonic()
-        sites = status.awaited_sites - self._behind
-        self._asked = {site: self._node.ask_applied(site) for site in sites}
-        if sites and status.leader is not None:
-            self._node.ask_applied(status.leader)  # It then sends the parts to the sites at once.
 
 
 class StageSender:
@@ -105,12 +59,12 @@ class StageSender:
         for writes in rows.tables.values():
             check_rows(writes)
         parts = in_pieces(rows.parts()) if self.node.feature_level >= ROW_PIECES else rows.parts()
-        rows.stage = self._send(token, parts, check, sites := _SiteLag(self.node))
+        rows.stage = self._send(token, parts, check, sites := SiteLag(self.node))
         builds.elapsed_s += sites.worked_s
         builds.site_waits_s += sites.waited_s
 
     def _send(
-        self, token: bytes, parts: Iterable[bytes], check: Callable[[], None], sites: _SiteLag
+        self, token: bytes, parts: Iterable[bytes], check: Callable[[], None], sites: SiteLag
     ) -> tuple[bytes, int]:
         """Append parts to a new stage, and return its id and their number. It stays open until `release`.
 
@@ -156,7 +110,7 @@ class StageSender:
 
     def shorten(self, token: bytes, command: bytes) -> bytes:
         """Stage a long command, and return the short one that applies it. See `_send`."""
-        return staging_command(JOIN, *self._send(token, slices_of(command), lambda: None, _SiteLag(self.node)))
+        return staging_command(JOIN, *self._send(token, slices_of(command), lambda: None, SiteLag(self.node)))
 
     def release(self, token: bytes) -> None:
         """Leave the stages of a finished commit to `discard_abandoned`, unless its entry has closed them."""

@@ -158,7 +158,7 @@ class ModelNode:
     def status(self) -> SimpleNamespace:
         """No other member is active, so these nodes build at the entry."""
         return SimpleNamespace(
-            node_id=self.node_id, leader=None, awaited=set(), sites=set(), awaited_sites=set(), health={}
+            node_id=self.node_id, leader=None, awaited=set(), sites=set(), learners=set(), confined=set(), health={}
         )
 
     def read_mark(self) -> None:

@@ -427,7 +427,7 @@ def test_certification_reads_the_claims_of_the_parts_only_after_a_clash(made, mo
 @pytest.mark.parametrize("text", ["UPDATE t SET name = id", "CREATE INDEX ON t (upper(name))"])
 @pytest.mark.parametrize("is_site", [True, False])
 def test_a_node_without_the_plan_takes_local_commits_while_it_prepares_an_entry(tmp_path, monkeypatch, text, is_site):
-    monkeypatch.setattr(peer_builds, "SITE_PLAN_BYTES" if is_site else "ATTEMPTS", 0)
+    monkeypatch.setattr(peer_builds, "ATTEMPTS", 0)
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", spill=10_000))
     with nodes(tmp_path, ranks=(1, 0), is_disk=True, start=False) as made, ThreadPoolExecutor() as threads:
         made.start(0)

@@ -1,0 +1,106 @@
+"""Keeps the trusted sites close behind a stage, because their commits queue behind its parts (R17).
+
+Only the leader can send a site the log before its next batch, and a site is linked only to the voters. The origin
+therefore asks the leader which learners lag. Nothing here can change an outcome.
+"""
+
+from collections.abc import Callable
+from time import monotonic, sleep
+from typing import Any, Final
+
+from exdbsql.cluster.features import RELAYED_BUILDS
+from exdbsql.cluster.host.peer_calls import PeerService
+from exdbsql.replication.early_data import Sending
+from exdbsql.schema.threads.preemption import blocking
+
+LAG_S: Final = 2.0
+"""The origin waits so long for a member to apply the parts so far. A site that misses this is not awaited again."""
+
+SITE_GRACE_S: Final = 0.5
+"""In all, the origin waits for sites at most this long, plus the time that the stage takes otherwise."""
+
+POLL_S: Final = 0.005
+
+_LAGGING: Final = "lagging sites"
+
+
+class LagService:
+    """A PeerService that names the sites that lag, and passes all other requests to `fallback`."""
+
+    def __init__(self, node: Callable[[], Any], fallback: PeerService) -> None:
+        self._node, self._fallback = node, fallback
+        self._applied: dict[int, int] = {}
+        self._asked: dict[int, tuple[int, Sending]] = {}
+
+    def answer(self, node_id: int, arguments: list[Any]) -> Any:
+        """Return the other learners that are not known to have applied a position."""
+        match arguments:
+            case [str(kind), int(position)] if kind == _LAGGING:
+                status, (_, applied) = self._node().status(), self._node().place
+                sites = sorted((status.awaited & status.learners) - {node_id, status.node_id})
+                return [site for site in sites if not self._has_applied(site, position, applied)]
+        return self._fallback.answer(node_id, arguments)
+
+    def _has_applied(self, site: int, position: int, own_position: int) -> bool:
+        """Each site has at most one open question, and only for a position that this node has applied."""
+        if site in self._asked and self._asked[site][1].wait(0):
+            self._applied[site] = self._asked.pop(site)[0]
+        if self._applied.get(site, 0) >= position:
+            return True
+        if site not in self._asked and own_position >= position:
+            self._asked[site] = own_position, self._node().ask_applied(site)
+        return False
+
+    def peer_lost(self, node_id: int) -> None:
+        """Forget the node's position."""
+        self._applied.pop(node_id, None)
+        self._asked.pop(node_id, None)
+        self._fallback.peer_lost(node_id)
+
+
+class SiteLag:
+    """The origin's waits during one stage.
+
+    Attributes:
+        waited_s: the time of all waits.
+    """
+
+    def __init__(self, node: Any) -> None:
+        self._node = node
+        self._began = self._asked_at = monotonic()
+        self.waited_s = 0.0
+        self._position: int | None = None
+        self._lagging: set[int] = set()
+        self._given_up: set[int] = set()
+
+    @property
+    def worked_s(self) -> float:
+        """The time so far, without the waits."""
+        return monotonic() - self._began - self.waited_s
+
+    def wait(self) -> None:
+        """Wait for the sites to apply the parts so far. If time runs out, the next call continues that wait."""
+        status, now = self._node.status(), monotonic()
+        has_sites = status.learners - status.confined - {status.node_id}
+        if not has_sites or status.leader is None or self._node.feature_level < RELAYED_BUILDS:
+            return
+        if self._position is None:
+            (_, self._position), self._asked_at, self._lagging = self._node.place, now, set()
+        end = min(self._asked_at + LAG_S, now + SITE_GRACE_S + self.worked_s - self.waited_s)
+        with blocking():
+            is_done = self._poll(status.leader, end)
+        self.waited_s += monotonic() - now
+        if is_done or monotonic() >= self._asked_at + LAG_S:
+            self._given_up |= self._lagging
+            self._position = None
+
+    def _poll(self, leader: int, end: float) -> bool:
+        """Ask until no site lags, or the leader cannot say. Return False if the time `end` comes first."""
+        while (request := self._node.send_to_peer(leader, [_LAGGING, self._position])).wait(max(0, end - monotonic())):
+            self._lagging = set() if isinstance(request.result, Exception) else set(request.result) - self._given_up
+            if not self._lagging:
+                return True
+            if monotonic() + POLL_S > end:
+                break
+            sleep(POLL_S)
+        return False
