@@ -426,7 +426,7 @@ class ClusterNode:
         return request
 
     def send_to_peer(self, node_id: int, arguments: list[object]) -> Request:
-        """Send a request to the service of a node, also this one, without waiting. The result is a reply or an error."""
+        """Send a request to the service of any node without waiting. The result is its reply or an error."""
 
         def send(request: Request) -> None:
             if node_id == self.node_id and (service := self._runtime.peer_calls.service) is not None:

@@ -653,6 +653,8 @@ class Runtime:
         elif kind in (ASK_APPLIED, APPLIED):
             self.ready_loop.tell_now()
             self.apply_wait.received(node_id, frame)
+            if kind == ASK_APPLIED and node_id not in self.status.sites:  # That node may wait for the sites too.
+                self._hasten(self.status.awaited & self.status.sites, frame[2])
         else:
             raise ProtocolError(f"unknown kind of frame {kind}")
 
@@ -683,10 +685,14 @@ class Runtime:
         core = self.replica.core
         awaited = core.configuration.ids().intersection(core.present, core.sites.trusted() if among is None else among)
         self.ready_loop.tell_now()
-        for site in awaited & core.sites.ids:
-            if self.replica.hasten(site, core.applied):
-                self.ready_loop.schedule_run()
+        self._hasten(awaited & core.sites.ids, core.applied)
         self.apply_wait.wait(sorted(awaited - core.health.lost()), settle)
+
+    def _hasten(self, sites: Iterable[int], position: int) -> None:
+        """If this node leads, send sites the log up to `position` before their next batch."""
+        for site in sites:
+            if self.replica.hasten(site, position):
+                self.ready_loop.schedule_run()
 
     def send_bulk(self, node_id: int, frame: Frame) -> bool:
         """Send over a bulk connection.

@@ -5,8 +5,9 @@ its plan and runs it in a thread. It then follows the commits until the entry cl
 entry when all members that answer are ready. Lost members (R19) and confined sites take no part. Other sites may be
 slow, so in all the origin waits for them at most twice as long as its own preparation takes.
 
-A site is linked only to the voters. If the origin is a learner, the leader therefore relays the announcement to the other
-learners, and is ready only when it has waited for them in the same way.
+A site is linked only to the voters. If the origin is a learner, the leader of that moment therefore relays the
+announcement to the other learners. It reports that it is ready when they are. It waits for sites until its own
+rehearsal's time has doubled.
 
 Below level `RELAYED_BUILDS`, the announcement contains the plan, and sites take no part.
 
@@ -45,7 +46,7 @@ SLICE_BYTES: Final = 256 << 10
 """A member fetches one slice of the plan at a time, so that the log and the heartbeats share a slow link with it."""
 
 KEPT_S: Final = 30.0
-"""A member discards a rehearsal that the origin has not polled for this long."""
+"""A member discards a rehearsal if the origin does not poll it or send the next slice for this long."""
 
 ATTEMPTS: Final = 3
 """A member receives the plan at most this often. Its rehearsal can fail on rows that a later commit corrects."""
@@ -77,7 +78,7 @@ class AppliedLog(Protocol):
 class _Job:
     """One rehearsal on a member. It starts at the log position `starts_at`, and is useless from `ends_at` on.
 
-    `origin` has announced it. On the leader, `relay` passes that on, and `awaits_relay` says that a member is not ready.
+    `origin` has announced it. On the leader, `relay` passes that on, and `awaits_relay` says that it still waits.
     """
 
     origin: int
@@ -104,7 +105,7 @@ class BuildService:
         self._jobs: dict[bytes, _Job] = {}
 
     def answer(self, node_id: int, arguments: list[Any]) -> Any:
-        """Return a slice of a plan, or whether a rehearsal is ready and its rows done and in total. None if unknown."""
+        """Return a slice of a plan, or whether a rehearsal is ready and its rows done and in total, or else None."""
         match arguments:
             case [str(kind), bytes(key), int(position), bytes(plan)] if kind == _START:
                 if key not in self._jobs:
@@ -138,6 +139,7 @@ class BuildService:
         """Stop the node's unfinished rehearsals. The entry of a finished one may be on its way."""
         for job in list(self._jobs.values()):
             if job.origin == node_id and job.builds.is_busy and not job.builds.is_awaited:
+                job.ends_at = 0
                 job.builds.close()
         self._fallback.peer_lost(node_id)
 
@@ -150,9 +152,9 @@ class BuildService:
         engine = self._engine
 
         def check_wanted() -> None:
-            has_ended = job.ends_at is not None and self._applied.position >= job.ends_at
-            is_forgotten = monotonic() > job.polled + KEPT_S and not job.builds.is_awaited
-            if has_ended or is_forgotten or job.builds.is_closed:
+            if monotonic() > job.polled + KEPT_S and not job.builds.is_awaited:
+                job.ends_at = 0
+            if (job.ends_at is not None and self._applied.position >= job.ends_at) or job.builds.is_closed:
                 raise AbandonedError
             if job.relay is not None:
                 job.relay.keep_alive()
@@ -180,12 +182,15 @@ class BuildService:
             self._end(key, job)
 
     def _fetch(self, key: bytes, job: _Job, check_wanted: Callable[[], None]) -> bytes:
-        """Return the plan. Raises AbandonedError, also once the entry is being applied, which must not wait for this."""
+        """Return the plan. Raises AbandonedError, also if the entry would have to wait for the origin."""
         job.builds.progress, plan = ("receiving the plan", 0, 1), bytearray()
         while True:
             request = self._node().send_to_peer(job.origin, [_FETCH, key, len(plan)])
-            while not (job.builds.is_awaited or request.wait(POLL_S)):
+            end = monotonic() + KEPT_S
+            while not request.wait(POLL_S):
                 check_wanted()
+                if job.builds.is_awaited or monotonic() > end:
+                    raise AbandonedError
             if job.builds.is_awaited or not isinstance(request.result, bytes):
                 raise AbandonedError
             plan += request.result

@@ -14,7 +14,7 @@ from exdbsql.replication.early_data import Sending
 from exdbsql.schema.threads.preemption import blocking
 
 LAG_S: Final = 2.0
-"""The origin waits so long for a member to apply the parts so far. A site that misses this is not awaited again."""
+"""The longest single wait for a member. A site that lags longer is not awaited for the rest of the stage."""
 
 SITE_GRACE_S: Final = 0.5
 """In all, the origin waits for sites at most this long, plus the time that the stage takes otherwise."""
@@ -25,7 +25,7 @@ _LAGGING: Final = "lagging sites"
 
 
 class LagService:
-    """A PeerService that names the sites that lag, and passes all other requests to `fallback`."""
+    """A PeerService that names the learners that lag, and passes all other requests to `fallback`."""
 
     def __init__(self, node: Callable[[], Any], fallback: PeerService) -> None:
         self._node, self._fallback = node, fallback
@@ -70,7 +70,8 @@ class SiteLag:
         self._began = self._asked_at = monotonic()
         self.waited_s = 0.0
         self._position: int | None = None
-        self._lagging: set[int] = set()
+        self._request: Any = None
+        self._leader, self._is_overdue = -1, False
         self._given_up: set[int] = set()
 
     @property
@@ -85,22 +86,26 @@ class SiteLag:
         if not has_sites or status.leader is None or self._node.feature_level < RELAYED_BUILDS:
             return
         if self._position is None:
-            (_, self._position), self._asked_at, self._lagging = self._node.place, now, set()
-        end = min(self._asked_at + LAG_S, now + SITE_GRACE_S + self.worked_s - self.waited_s)
+            (_, self._position), self._asked_at = self._node.place, now
+        if status.leader != self._leader:
+            self._leader, self._request = status.leader, None
         with blocking():
-            is_done = self._poll(status.leader, end)
+            self._poll(now + min(LAG_S, SITE_GRACE_S + self.worked_s - self.waited_s))
         self.waited_s += monotonic() - now
-        if is_done or monotonic() >= self._asked_at + LAG_S:
-            self._given_up |= self._lagging
-            self._position = None
 
-    def _poll(self, leader: int, end: float) -> bool:
-        """Ask until no site lags, or the leader cannot say. Return False if the time `end` comes first."""
-        while (request := self._node.send_to_peer(leader, [_LAGGING, self._position])).wait(max(0, end - monotonic())):
-            self._lagging = set() if isinstance(request.result, Exception) else set(request.result) - self._given_up
-            if not self._lagging:
-                return True
+    def _poll(self, end: float) -> None:
+        """Ask until the time `end`, or until no site lags, the leader cannot say, or those that lag are overdue."""
+        while True:
+            if self._request is None:
+                self._is_overdue = monotonic() >= self._asked_at + LAG_S
+                self._request = self._node.send_to_peer(self._leader, [_LAGGING, self._position])
+            if not self._request.wait(max(0, end - monotonic())):
+                return
+            result, self._request = self._request.result, None
+            lagging = set() if isinstance(result, Exception) else set(result) - self._given_up
+            if self._is_overdue or not lagging:
+                self._given_up, self._position = self._given_up | lagging, None
+                return
             if monotonic() + POLL_S > end:
-                break
+                return
             sleep(POLL_S)
-        return False

@@ -95,6 +95,7 @@ class StageSender:
                 sites.wait()
         for sending in waiting:
             self._wait(stage_id, sending, check)
+        sites.wait()  # A site that has not seen the stage cannot begin its rehearsal.
         return stage_id, count
 
     def _wait(self, stage_id: bytes, sending: Sending, check: Callable[[], None]) -> None:

@@ -47,7 +47,7 @@ def test_sites_reach_only_the_hub(tmp_path, caplog):
         assert caplog.messages == []
 
 
-def test_a_leader_that_waits_for_a_site_need_not_wait_for_its_batch(tmp_path):
+def test_a_follower_that_waits_for_a_site_need_not_wait_for_its_batch(tmp_path):
     with cluster(tmp_path, (1, 1, 0), start=False) as made:
         made.start(0), made.start(1)
         site = start_site(made, 2)
@@ -58,8 +58,8 @@ def test_a_leader_that_waits_for_a_site_need_not_wait_for_its_batch(tmp_path):
         core.sites.batch_ms = lambda: 10**9
         eventually(lambda: core.leading._site_batch_at > core.now + 10**6, "the last batch")
         follower.put("k", 1)
-        made.nodes[leader].node.read_mark()
-        answer = made.nodes[leader].node.ask_applied(2)
+        answer = follower.node.ask_applied(2)
+        follower.node.ask_applied(leader)
         assert answer.wait(DEADLINE_S) and site.machine.values == {"k": 1}
 
 

@@ -139,6 +139,25 @@ def test_a_leader_that_does_not_answer_delays_a_stage_for_a_limited_time(monkeyp
     assert hub.now - began <= 10 + min(after_s, 10 + SITE_GRACE_S) + 1e-6 and not lag._given_up
 
 
+def test_a_site_that_catches_up_between_two_waits_is_still_awaited(monkeypatch):
+    hub = Hub(monkeypatch, {1: (0, 1.5)})
+    lag = SiteLag(hub)
+    for took_s in 0.1, 2 * LAG_S, 0.1:
+        hub.send_part(took_s)
+        lag.wait()
+    assert not lag._given_up
+
+
+def test_the_waits_follow_a_new_leader(monkeypatch):
+    hub = Hub(monkeypatch, {1: (0, 0.1)})
+    lag, status, send = SiteLag(hub), hub.status(), hub.send_to_peer
+    hub.status, hub.send_to_peer = lambda: status, lambda to, call: send(to, call) if to == 0 else hub.reply(NEVER)
+    for status.leader in 7, 0:
+        hub.send_part(1)
+        lag.wait()
+    assert hub.calls == [1]
+
+
 def test_a_site_that_returns_is_asked_again(monkeypatch):
     hub = Hub(monkeypatch, {1: (0, 0)})
     hub.send_part(0.1)
@@ -153,7 +172,7 @@ def test_a_stage_waits_after_each_part_only_beside_other_commits(others_commit, 
     sender, sites = stage_sender.StageSender(log := MagicMock(position=0)), Mock()
     sender.node, sender._wait = MagicMock(), Mock()
     sender._send(b"token", [b"part"] * 2 * LAG_PARTS, lambda: setattr(log, "position", int(others_commit)), sites)
-    assert sites.wait.call_count == waits
+    assert sites.wait.call_count == waits + 1  # and after the last part
 
 
 def test_a_rehearsal_waits_for_working_sites_for_a_limited_time(monkeypatch):
@@ -236,6 +255,8 @@ def linked(tmp_path, monkeypatch):
     monkeypatch.setattr(peer_builds, "SILENCE_S", DEADLINE_S)
     monkeypatch.setattr(peer_builds, "SITE_START_S", DEADLINE_S)
     monkeypatch.setattr(peer_builds, "SLICE_BYTES", 20)
+    monkeypatch.setattr(site_lag, "SITE_GRACE_S", DEADLINE_S)
+    monkeypatch.setattr(site_lag, "LAG_S", DEADLINE_S)
     with nodes(tmp_path, ranks=(1, 1, 0, 0, 0), is_disk=True, start=False) as made:
         for node_id in range(5):
             made.start(node_id, hub_only=node_id in (2, 3))
@@ -307,12 +328,20 @@ def test_the_leader_waits_for_a_hung_site_for_a_limited_time(linked, monkeypatch
 
 
 @pytest.mark.slow
-def test_the_leader_ends_the_relayed_rehearsals_of_a_failed_commit(linked, monkeypatch):
-    def fail(*_):
+@pytest.mark.parametrize("is_silent", [False, True])
+def test_the_leader_ends_the_relayed_rehearsals_of_a_failed_commit(linked, monkeypatch, is_silent):
+    def fail(announcement, *_):
         eventually(lambda: all(one.engine.rehearsals for one in linked.databases.values()))
+        if is_silent:
+            eventually(lambda: not announcement.poll())
+            eventually(lambda: all(member.request.done for member in announcement._members.values()))
+            announcement._members.clear()
+            for voter in 0, 1:
+                for job in list(linked.databases[voter].replication._builds._jobs.values()):
+                    job.polled = -NEVER
         raise ClusterError("given up")
 
-    monkeypatch.setattr(peer_builds, "KEPT_S", NEVER)
+    monkeypatch.setattr(peer_builds, "KEPT_S", 10 * DEADLINE_S)
     monkeypatch.setattr(rehearsals, "_wait_for_members", fail)
     with pytest.raises(ClusterError, match="given up"):
         linked.connect(3).execute("CREATE INDEX ON t (upper(name))")
@@ -329,3 +358,11 @@ def test_an_entry_does_not_wait_for_a_plan_that_never_arrives(linked, monkeypatc
     con.execute("CREATE INDEX made ON t (upper(name))")
     assert asked.is_set()
     assert linked.connect(2).execute("SELECT 1 FROM pg_indexes WHERE indexname = 'made'").fetchall() == [(1,)]
+
+
+@pytest.mark.slow
+def test_a_commit_does_not_wait_for_a_voter_that_gets_no_plan(linked, monkeypatch):
+    monkeypatch.setattr(peer_builds, "KEPT_S", 0.2)
+    monkeypatch.setattr(linked.node(1), "send_to_peer", lambda *_: Call())
+    linked.connect(0).execute("CREATE INDEX made ON t (upper(name))")
+    eventually(lambda: linked.connect(1).execute("SELECT 1 FROM pg_indexes WHERE indexname = 'made'").fetchall())
