@@ -22,7 +22,7 @@ from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.replica.lock_epochs import NO_EPOCH, Epoch
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.schema.isolation.lock_modes import AWAIT_WRITERS, PROBE, RELATIONS
-from exdbsql.schema.memory.disposal import dispose_of
+from exdbsql.schema.memory.disposal import add_keys, dispose_of
 
 _IN_DOUBT: Final = 2**62
 """Added to the number of an in-doubt proposal, it gives the session number under which its locks are held."""
@@ -207,7 +207,7 @@ class LockClient:
         for request in requests:
             if not (request.lease_s or request.mode & (PROBE | AWAIT_WRITERS)):
                 held = self._held.setdefault((request.owner, request.for_session), {})
-                held.setdefault((request.space, request.mode), set()).update(request.keys)
+                add_keys(held.setdefault((request.space, request.mode), set()), request.keys)
 
     def _forget(self, request: LockRequest) -> None:
         held = self._held.get((request.owner, request.for_session), {})

@@ -38,7 +38,7 @@ from exdbsql.schema.isolation.lock_modes import (
     STRONG,
     UNREPORTED,
 )
-from exdbsql.schema.memory.disposal import dispose_of
+from exdbsql.schema.memory.disposal import add_keys, dispose_of
 
 Owner = tuple[int, int]
 """A node id and a session number."""
@@ -259,7 +259,7 @@ class LockTable:
         hold = (owner, request.mode, request.for_session)
         holds = self._held.get(space) or {}
         if hold in holds:
-            holds[hold].update(request.keys)
+            add_keys(holds[hold], request.keys)
         else:
             self._owned.setdefault(owner, {})[space, hold] = None  # First, so that `release` cleans up after Ctrl-C.
             holds[hold] = request.keys.copy()

@@ -75,11 +75,18 @@ class _Finalizer:
             pass
 
 
-def dispose_of(keys: set[Any]) -> None:
-    """Free a set gradually if it is large. The caller is about to drop it."""
+def add_keys(keys: set[Any], more: set[Any]) -> None:
+    """Extend a set of plain keys. The garbage collector does not visit a large one, which would stop all threads."""
+    keys.update(more)
     if len(keys) >= LARGE:
+        untrack(keys)
+
+
+def dispose_of(items: set[Any] | list[Any]) -> None:
+    """Free a set or a list gradually if it is large. The caller is about to drop it."""
+    if len(items) >= LARGE:
         with suppress(RuntimeError):  # the interpreter is exiting, or has no thread to spare
-            PROCESS.start_bare("disposal", _free, [keys])
+            PROCESS.start_bare("disposal", _free, [items])
 
 
 def _large_containers(contents: Contents) -> list[Any]:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import chain, islice
 from typing import Any
 
+from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.runtime.spilling.row_file import RowFile, buffered
@@ -20,7 +21,10 @@ from exdbsql.engine.txn.writes.rows import Changed
 def all_found(txn: Transaction, store: StoredTable | None, items: Iterator[Any]) -> list[Any] | RowFile:
     """Read all items of a change. A view has no `store`."""
     first = [*islice(items, few := FEW_ROWS if store is None or store.is_on_disk else pending_rows.ONE_BATCH)]
-    if len(first) < few or not pending_rows.may_spill(txn, store):
+    if len(first) < few:
+        return first
+    if not pending_rows.may_spill(txn, store):
+        untrack(first)  # A collection would stop all threads while it visits the rows.
         first += items
         return first
     return buffered(work_area(txn), chain(first, items))

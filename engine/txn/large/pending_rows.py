@@ -18,6 +18,7 @@ from exdbsql.engine.txn.large.spilling import (
     spill_table,
 )
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.memory.disposal import dispose_of
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.types.column_batches import BATCH_ROWS, pack_batches, unpack_batch
@@ -117,6 +118,8 @@ def target_batches(txn: Transaction, store: StoredTable | None, items: Iterable[
         if not txn.has_spilled:  # The events of the statement stay in memory until its writes spill.
             review_early(txn)
         count = min(_batch_rows(store), 1 + BATCH_BYTES * count // size if size > 0 else ONE_BATCH)
+    if type(items) is list:
+        dispose_of(items)
 
 
 def source_batches(txn: Transaction, store: StoredTable, rows: Iterable[Row], reads: bool) -> Iterator[list[Row]]:

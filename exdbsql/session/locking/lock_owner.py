@@ -28,6 +28,7 @@ from exdbsql.monitoring.statistics import DatabaseCounters
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, Error, OperationalError
 from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, EXPLICIT, IMPLICIT, PROBE, TableLocks
+from exdbsql.schema.memory.disposal import add_keys
 from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.locking.lock_manager import LockManager, Locks
@@ -252,7 +253,7 @@ class LockOwner:
                 self._granted.append((locks is not self._local, space, mode, tuple(request.order)))
                 held = self._held.setdefault(space, {})
                 if mode in held:
-                    held[mode] |= request.keys
+                    add_keys(held[mode], request.keys)
                 else:
                     held[mode] = {*request.keys}
 
