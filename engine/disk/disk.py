@@ -68,6 +68,7 @@ class Disk:
         memory_bytes: for caches and write buffers. RocksDB gets half, key ranges an eighth, and decoded rows the rest.
         is_open: whether anything has used the disk.
         work_s: estimates the time to repeat all writes so far.
+        large_commit_at: when the last step of a large commit in a cluster has last begun.
         is_committing: whether a write may belong to a logged commit, which may use the reserved free space.
         is_applying: a running node is applying a log entry. That may also use the reserve, and waits for space.
         is_closing: ends that wait.
@@ -83,7 +84,7 @@ class Disk:
     ) -> None:
         self.folder, self.memory_bytes = folder, memory_bytes
         self.is_open = self.is_applying = self.is_closing = False
-        self.work_s = 0.0
+        self.work_s, self.large_commit_at = 0.0, float("-inf")
         self.is_committing: Callable[[], bool] = lambda: False
         self.failure: DiskError | None = None
         self.damage = self.shortage = ""

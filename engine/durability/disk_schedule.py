@@ -21,6 +21,8 @@ OBSOLETE_BYTES: Final = 1 << 20
 _BUSY_OBSOLETE_SHARE: Final = 0.5
 _IDLE_TICKS: Final = 2
 _AFTER_FAILURE_S: Final = 10.0
+_AFTER_LARGE_COMMIT_S: Final = 1.0
+"""The commits that wait for the last step of a large one must not wait for the start of a checkpoint too."""
 
 
 class DiskSchedule:
@@ -43,9 +45,11 @@ class DiskSchedule:
         return self._is_wanted and monotonic() >= self._retry_at
 
     def has_flushed(self) -> bool:
-        """Return False while `Disk.flush_ahead` is at work, for a limited time."""
+        """Return False while `Disk.flush_ahead` is at work or a large commit has just ended, for a limited time."""
         is_late = self._flush_ends is not None and monotonic() > self._flush_ends
-        if is_late or not self._disk.flush_ahead():
+        if is_late or not (
+            self._disk.flush_ahead() or monotonic() < self._disk.large_commit_at + _AFTER_LARGE_COMMIT_S
+        ):
             return True
         self._flush_ends = self._flush_ends or monotonic() + LONGEST_FLUSH_S
         return False

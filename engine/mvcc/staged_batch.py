@@ -297,6 +297,7 @@ class StagedBatch:
                 store.table._journals.note(self._replaced, self._replaced)
                 contents.lineage = ended.lineage
             store._begin_generation(version, contents, writes)
+            ended.cache.clear()  # Pruning would free its rows in one call.
         store.attach()
         if self._is_journaled(writes):
             store.table._journals.redirect(ended, store._contents)

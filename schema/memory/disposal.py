@@ -6,7 +6,7 @@ which a reader may still use.
 """
 
 import _thread
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from itertools import islice
 from time import sleep
@@ -82,8 +82,8 @@ def add_keys(keys: set[Any], more: set[Any]) -> None:
         untrack(keys)
 
 
-def dispose_of(items: set[Any] | list[Any]) -> None:
-    """Free a set or a list gradually if it is large. The caller is about to drop it."""
+def dispose_of(items: Collection[Any]) -> None:
+    """Free a container gradually if it is large. The caller is about to drop it."""
     if len(items) >= LARGE:
         with suppress(RuntimeError):  # the interpreter is exiting, or has no thread to spare
             PROCESS.start_bare("disposal", _free, [items])

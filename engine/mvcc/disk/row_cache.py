@@ -10,8 +10,10 @@ from typing import Final
 from weakref import WeakKeyDictionary, WeakSet
 
 from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.mvcc.base.gc_tuning import BULK, untrack_each
 from exdbsql.engine.mvcc.disk.column_cache import ENTRIES, ColumnCache, Segment, first_part
 from exdbsql.engine.mvcc.encoding.layouts import Item
+from exdbsql.schema.memory.disposal import dispose_of
 from exdbsql.schema.threads.locks import new_lock
 
 _UNREAD_WRITES: Final = 200
@@ -64,6 +66,8 @@ class CachedRows:
 
     def keep(self, items: Mapping[bytes, Item | None], size: int, writes: int) -> None:
         """Cache rows of `size` bytes that were read after `writes` writes."""
+        if len(items) >= BULK:  # The collector would keep visiting rows with labels, UUIDs or documents.
+            untrack_each(one for item in items.values() if item for one in (item, item[1]))
         with self.shared.lock:
             if writes == self.writes:
                 self._add(items, size)
@@ -92,6 +96,8 @@ class CachedRows:
     def clear(self) -> None:
         """Evict all rows. The chunks become unreachable, and age."""
         with self.shared.lock:
+            dispose_of(self.young)
+            dispose_of(self.old)
             self.young, self.old, self.segments = {}, {}, {}
             self.writes += 1
 
@@ -109,4 +115,5 @@ class CachedRows:
             shared.columns.age()
             shared.young_bytes = 0
             for table in shared.tables:
+                dispose_of(table.old)
                 table.old, table.young = table.young, {}

@@ -1,0 +1,89 @@
+"""The collector does not visit what a large change holds, and no single call frees it. Either would stop all threads."""
+
+import gc
+from contextlib import closing
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+import pytest
+
+import exdbsql
+from exdbsql.cluster.locks.overlap import OverlappingKeys
+from exdbsql.engine.durability import disk_schedule
+from exdbsql.engine.mvcc.disk import row_cache
+from exdbsql.engine.placement import settings
+from exdbsql.engine.query.runtime.spilling import work_area
+from exdbsql.engine.txn.large import backlog, pending_rows
+from exdbsql.replication import stages
+from exdbsql.schema.memory import disposal
+
+ROWS = 5000
+
+
+@pytest.fixture
+def con(tmp_path, monkeypatch):
+    for module in disposal, work_area:
+        monkeypatch.setattr(module, "LARGE", 100)
+    with closing(exdbsql.connect(tmp_path / "db")) as made:
+        made.autocommit = True
+        made.execute("CREATE TYPE mood AS ENUM ('a')")
+        made.execute("CREATE TABLE t (id int PRIMARY KEY, n int, m mood) WITH (storage = disk)")
+        made.execute(f"INSERT INTO t SELECT i, 0, 'a' FROM generate_series(1, {ROWS}) AS i")
+        yield made
+
+
+def test_a_large_set_of_keys_is_untracked(monkeypatch):
+    monkeypatch.setattr(disposal, "LARGE", 3)
+    keys = {1}
+    disposal.add_keys(keys, {2})
+    assert gc.is_tracked(keys)
+    disposal.add_keys(keys, {3})
+    assert keys == {1, 2, 3} and not gc.is_tracked(keys)
+
+
+def test_added_keys_reach_the_index_of_overlapping_keys():
+    keys = OverlappingKeys(["="], [(1,), (2,)])
+    assert keys.isdisjoint([(3,)])
+    disposal.add_keys(keys, {(3,)})
+    assert not keys.isdisjoint([(3,)])
+
+
+def test_the_number_of_row_locks_is_bounded_without_a_memory_limit():
+    assert backlog.most_keys(SimpleNamespace(placement=Mock(spill_bytes=settings.LARGEST_BUFFER))) == 500_000
+
+
+@pytest.mark.rocksdb
+def test_the_target_rows_are_untracked_and_freed_gradually(con, monkeypatch):
+    monkeypatch.setattr(pending_rows, "dispose_of", disposed := Mock())
+    con.execute("UPDATE t SET n = 1")
+    (rows,) = disposed.call_args.args
+    assert len(rows) == ROWS and not any(map(gc.is_tracked, (rows, *rows[ROWS // 2 :])))
+
+
+@pytest.mark.rocksdb
+def test_a_large_commit_frees_the_cached_rows_gradually(con, monkeypatch):
+    con.execute("SELECT * FROM t WHERE id = 1").fetchall()
+    cache = con.session.coordination.database.engine.table("t").storage._contents.cache
+    cached = cache.young
+    monkeypatch.setattr(row_cache, "dispose_of", disposed := Mock())
+    con.execute(f"INSERT INTO t SELECT i, 0, 'a' FROM generate_series({ROWS + 1}, {5 * ROWS}) AS i")
+    assert cached and not cache.young and any(call.args[0] is cached for call in disposed.call_args_list)
+
+
+@pytest.mark.parametrize(("size", "waits"), [(10, False), (stages.FEW_BYTES + 1, True)])
+def test_a_checkpoint_does_not_begin_right_after_a_large_commit(monkeypatch, size, waits):
+    now, disk = [100.0], Mock(large_commit_at=0.0, flush_ahead=lambda: False)
+    for module in disk_schedule, stages:
+        monkeypatch.setattr(module, "monotonic", lambda: now[0])
+    schedule, open_stages = disk_schedule.DiskSchedule(disk, Mock(), float), stages.Stages(Mock(disk=disk))
+
+    def commit():
+        open_stages.by_id[b"id"] = stage = stages.Stage(0, None)
+        stage.add(0, bytes(size))
+        open_stages.take(b"id", 1)
+
+    commit()
+    assert schedule.has_flushed() is not waits
+    now[0] += disk_schedule.LONGEST_FLUSH_S + 1
+    commit()
+    assert schedule.has_flushed()  # Further large commits do not put it off again.
