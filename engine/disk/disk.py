@@ -68,7 +68,7 @@ class Disk:
         memory_bytes: for caches and write buffers. RocksDB gets half, key ranges an eighth, and decoded rows the rest.
         is_open: whether anything has used the disk.
         work_s: estimates the time to repeat all writes so far.
-        large_commit_at: when the last step of a large commit in a cluster has last begun.
+        large_commit_at: in a cluster, when the latest large commit began its last step.
         is_committing: whether a write may belong to a logged commit, which may use the reserved free space.
         is_applying: a running node is applying a log entry. That may also use the reserve, and waits for space.
         is_closing: ends that wait.

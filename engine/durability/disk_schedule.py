@@ -45,7 +45,7 @@ class DiskSchedule:
         return self._is_wanted and monotonic() >= self._retry_at
 
     def has_flushed(self) -> bool:
-        """Return False while `Disk.flush_ahead` is at work or a large commit has just ended, for a limited time."""
+        """Return False while `Disk.flush_ahead` is at work or `large_commit_at` is recent, for a limited time."""
         is_late = self._flush_ends is not None and monotonic() > self._flush_ends
         if is_late or not (
             self._disk.flush_ahead() or monotonic() < self._disk.large_commit_at + _AFTER_LARGE_COMMIT_S

@@ -6,8 +6,8 @@ entry when all members that answer are ready. Lost members (R19) and confined si
 slow, so in all the origin waits for them at most twice as long as its own preparation takes.
 
 A site is linked only to the voters. If the origin is a learner, the leader of that moment therefore relays the
-announcement to the other learners. It reports that it is ready when they are. It waits for sites until its own
-rehearsal's time has doubled.
+announcement to the other learners. It reports that it is ready when they are. After its own rehearsal, it waits
+for sites at most as long as that took.
 
 Below level `RELAYED_BUILDS`, the announcement contains the plan, and sites take no part.
 

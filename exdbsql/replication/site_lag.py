@@ -6,7 +6,7 @@ therefore asks the leader which learners lag. Nothing here can change an outcome
 
 from collections.abc import Callable
 from time import monotonic, sleep
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from exdbsql.cluster.features import RELAYED_BUILDS
 from exdbsql.cluster.host.peer_calls import PeerService
@@ -24,31 +24,39 @@ POLL_S: Final = 0.005
 _LAGGING: Final = "lagging sites"
 
 
+class _Question(NamedTuple):
+    position: int
+    asked_at: float
+    answer: Sending
+
+
 class LagService:
     """A PeerService that names the learners that lag, and passes all other requests to `fallback`."""
 
     def __init__(self, node: Callable[[], Any], fallback: PeerService) -> None:
         self._node, self._fallback = node, fallback
         self._applied: dict[int, int] = {}
-        self._asked: dict[int, tuple[int, Sending]] = {}
+        self._asked: dict[int, _Question] = {}
 
     def answer(self, node_id: int, arguments: list[Any]) -> Any:
-        """Return the other learners that are not known to have applied a position."""
+        """Return the other learners that may not have applied a position, and those of them that lag by `LAG_S`."""
         match arguments:
             case [str(kind), int(position)] if kind == _LAGGING:
                 status, (_, applied) = self._node().status(), self._node().place
                 sites = sorted((status.awaited & status.learners) - {node_id, status.node_id})
-                return [site for site in sites if not self._has_applied(site, position, applied)]
+                lagging = [site for site in sites if not self._has_applied(site, position, applied)]
+                overdue = {site for site, one in self._asked.items() if monotonic() >= one.asked_at + LAG_S}
+                return [lagging, [site for site in lagging if site in overdue]]
         return self._fallback.answer(node_id, arguments)
 
     def _has_applied(self, site: int, position: int, own_position: int) -> bool:
         """Each site has at most one open question, and only for a position that this node has applied."""
-        if site in self._asked and self._asked[site][1].wait(0):
-            self._applied[site] = self._asked.pop(site)[0]
+        if site in self._asked and self._asked[site].answer.wait(0):
+            self._applied[site] = self._asked.pop(site).position
         if self._applied.get(site, 0) >= position:
             return True
         if site not in self._asked and own_position >= position:
-            self._asked[site] = own_position, self._node().ask_applied(site)
+            self._asked[site] = _Question(own_position, monotonic(), self._node().ask_applied(site))
         return False
 
     def peer_lost(self, node_id: int) -> None:
@@ -67,11 +75,11 @@ class SiteLag:
 
     def __init__(self, node: Any) -> None:
         self._node = node
-        self._began = self._asked_at = monotonic()
+        self._began = monotonic()
         self.waited_s = 0.0
         self._position: int | None = None
         self._request: Any = None
-        self._leader, self._is_overdue = -1, False
+        self._leader = -1
         self._given_up: set[int] = set()
 
     @property
@@ -86,7 +94,7 @@ class SiteLag:
         if not has_sites or status.leader is None or self._node.feature_level < RELAYED_BUILDS:
             return
         if self._position is None:
-            (_, self._position), self._asked_at = self._node.place, now
+            _, self._position = self._node.place
         if status.leader != self._leader:
             self._leader, self._request = status.leader, None
         with blocking():
@@ -94,17 +102,16 @@ class SiteLag:
         self.waited_s += monotonic() - now
 
     def _poll(self, end: float) -> None:
-        """Ask until the time `end`, or until no site lags, the leader cannot say, or those that lag are overdue."""
+        """Ask until the time `end`, or until no awaited site lags or the leader cannot say."""
         while True:
-            if self._request is None:
-                self._is_overdue = monotonic() >= self._asked_at + LAG_S
-                self._request = self._node.send_to_peer(self._leader, [_LAGGING, self._position])
+            self._request = self._request or self._node.send_to_peer(self._leader, [_LAGGING, self._position])
             if not self._request.wait(max(0, end - monotonic())):
                 return
             result, self._request = self._request.result, None
-            lagging = set() if isinstance(result, Exception) else set(result) - self._given_up
-            if self._is_overdue or not lagging:
-                self._given_up, self._position = self._given_up | lagging, None
+            lagging, overdue = ((), ()) if isinstance(result, Exception) else result
+            self._given_up.update(overdue)
+            if self._given_up.issuperset(lagging):
+                self._position = None
                 return
             if monotonic() + POLL_S > end:
                 return

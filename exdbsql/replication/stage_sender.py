@@ -60,6 +60,7 @@ class StageSender:
             check_rows(writes)
         parts = in_pieces(rows.parts()) if self.node.feature_level >= ROW_PIECES else rows.parts()
         rows.stage = self._send(token, parts, check, sites := SiteLag(self.node))
+        sites.wait()  # A site that has not seen the stage cannot begin its rehearsal.
         builds.elapsed_s += sites.worked_s
         builds.site_waits_s += sites.waited_s
 
@@ -95,7 +96,6 @@ class StageSender:
                 sites.wait()
         for sending in waiting:
             self._wait(stage_id, sending, check)
-        sites.wait()  # A site that has not seen the stage cannot begin its rehearsal.
         return stage_id, count
 
     def _wait(self, stage_id: bytes, sending: Sending, check: Callable[[], None]) -> None:

@@ -13,7 +13,7 @@ from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.base.gc_tuning import BULK, untrack_each
 from exdbsql.engine.mvcc.disk.column_cache import ENTRIES, ColumnCache, Segment, first_part
 from exdbsql.engine.mvcc.encoding.layouts import Item
-from exdbsql.schema.memory.disposal import dispose_of
+from exdbsql.schema.memory.disposal import LARGE, dispose_of
 from exdbsql.schema.threads.locks import new_lock
 
 _UNREAD_WRITES: Final = 200
@@ -66,7 +66,7 @@ class CachedRows:
 
     def keep(self, items: Mapping[bytes, Item | None], size: int, writes: int) -> None:
         """Cache rows of `size` bytes that were read after `writes` writes."""
-        if len(items) >= BULK:  # The collector would keep visiting rows with labels, UUIDs or documents.
+        if len(items) >= BULK and len(self.young) >= LARGE:  # The collector never untracks a row with an enum label.
             untrack_each(one for item in items.values() if item for one in (item, item[1]))
         with self.shared.lock:
             if writes == self.writes:

@@ -24,7 +24,7 @@ def all_found(txn: Transaction, store: StoredTable | None, items: Iterator[Any])
     if len(first) < few:
         return first
     if not pending_rows.may_spill(txn, store):
-        untrack(first)  # A collection would stop all threads while it visits the rows.
+        untrack(first)  # A collection would stop all threads while it reads the list.
         first += items
         return first
     return buffered(work_area(txn), chain(first, items))

@@ -20,8 +20,6 @@ _MOST_BYTES: Final = 32 << 20
 _ENTRY_BYTES: Final = 64
 _SAMPLE: Final = 4
 _KEY_BYTES: Final = 256
-_LARGEST_SET: Final = 500_000
-"""A set grows in one call, which stops all threads. Three sets of one lock space grow in the same request."""
 _RECENT_KEYS: Final = 2048
 
 Part = tuple[Any, Sequence[Any]]
@@ -30,7 +28,7 @@ Part = tuple[Any, Sequence[Any]]
 
 def most_keys(database: "EngineState") -> int:
     """How many row locks, or other entries for single keys, a transaction may keep."""
-    return max(spilling.MOST_KEYS, min(database.placement.spill_bytes // _KEY_BYTES, _LARGEST_SET))
+    return max(spilling.MOST_KEYS, database.placement.spill_bytes // _KEY_BYTES)
 
 
 def room_for(txn: "Transaction", items: Iterable[Any]) -> int:

@@ -106,9 +106,12 @@ def _batch_rows(store: StoredTable | None) -> int:
 
 def target_batches(txn: Transaction, store: StoredTable | None, items: Iterable[Any]) -> Iterator[Iterable[Any]]:
     """Divide the items of a change into batches that write about `BATCH_BYTES`. No item is read before its turn."""
-    if not may_spill(txn, store):
-        yield items
-        return
+    yield from _bounded_batches(txn, store, items) if may_spill(txn, store) else (items,)
+    if type(items) is list:
+        dispose_of(items)
+
+
+def _bounded_batches(txn: Transaction, store: StoredTable | None, items: Iterable[Any]) -> Iterator[Iterable[Any]]:
     rest, count = iter(items), min(_FIRST_ROWS, ONE_BATCH)
     for first in rest:
         give_way()
@@ -118,8 +121,6 @@ def target_batches(txn: Transaction, store: StoredTable | None, items: Iterable[
         if not txn.has_spilled:  # The events of the statement stay in memory until its writes spill.
             review_early(txn)
         count = min(_batch_rows(store), 1 + BATCH_BYTES * count // size if size > 0 else ONE_BATCH)
-    if type(items) is list:
-        dispose_of(items)
 
 
 def source_batches(txn: Transaction, store: StoredTable, rows: Iterable[Row], reads: bool) -> Iterator[list[Row]]:

@@ -45,6 +45,8 @@ _COVER_KEY_SHARE: Final = _COVER_UPDATED | modes.UPDATED | SHARED
 """The locks that conflict with all that KEY_SHARE conflicts with."""
 
 _WRITING: Final = _COVER_UPDATED | modes.UPDATED | modes.EXCLUSIVE
+_LARGEST_SET: Final = 500_000
+"""A set stops all threads while it grows. The session, its node and the leader each grow one in the same request."""
 _SPACES: Final = 3
 """A transaction may hold so many times the locks of one space."""
 _SMALL_SHARE: Final = 100
@@ -81,7 +83,7 @@ class StatementLocks(LockOwner):
         self.failed_run: int | None = None
         self._queue: list[_Queued] = []
         self._key_count = self._queued_keys = 0
-        self._most_keys = most_keys(engine)
+        self._most_keys = min(most_keys(engine), _LARGEST_SET)
         self._has_left_locks = self._expects_many = False
 
     @property

@@ -153,18 +153,18 @@ def test_the_waits_follow_a_new_leader(monkeypatch):
     lag, status, send = SiteLag(hub), hub.status(), hub.send_to_peer
     hub.status, hub.send_to_peer = lambda: status, lambda to, call: send(to, call) if to == 0 else hub.reply(NEVER)
     for status.leader in 7, 0:
-        hub.send_part(1)
+        hub.send_part(2 * LAG_S)
         lag.wait()
-    assert hub.calls == [1]
+    assert hub.calls == [1] and not lag._given_up
 
 
 def test_a_site_that_returns_is_asked_again(monkeypatch):
     hub = Hub(monkeypatch, {1: (0, 0)})
     hub.send_part(0.1)
     lagging = [site_lag._LAGGING, 1]
-    assert [hub.service.answer(0, lagging) for _ in range(2)] == [[1], []]
+    assert [hub.service.answer(0, lagging) for _ in range(2)] == [[[1], []], [[], []]]
     hub.service.peer_lost(1)
-    assert hub.service.answer(0, lagging) == [1]
+    assert hub.service.answer(0, lagging) == [[1], []]
 
 
 @pytest.mark.parametrize(("others_commit", "waits"), [(False, 2), (True, 2 * LAG_PARTS)])
@@ -172,7 +172,7 @@ def test_a_stage_waits_after_each_part_only_beside_other_commits(others_commit, 
     sender, sites = stage_sender.StageSender(log := MagicMock(position=0)), Mock()
     sender.node, sender._wait = MagicMock(), Mock()
     sender._send(b"token", [b"part"] * 2 * LAG_PARTS, lambda: setattr(log, "position", int(others_commit)), sites)
-    assert sites.wait.call_count == waits + 1  # and after the last part
+    assert sites.wait.call_count == waits
 
 
 def test_a_rehearsal_waits_for_working_sites_for_a_limited_time(monkeypatch):

@@ -2,7 +2,6 @@
 
 import gc
 from contextlib import closing
-from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
@@ -13,7 +12,7 @@ from exdbsql.engine.durability import disk_schedule
 from exdbsql.engine.mvcc.disk import row_cache
 from exdbsql.engine.placement import settings
 from exdbsql.engine.query.runtime.spilling import work_area
-from exdbsql.engine.txn.large import backlog, pending_rows
+from exdbsql.engine.txn.large import pending_rows
 from exdbsql.replication import stages
 from exdbsql.schema.memory import disposal
 
@@ -48,8 +47,10 @@ def test_added_keys_reach_the_index_of_overlapping_keys():
     assert not keys.isdisjoint([(3,)])
 
 
-def test_the_number_of_row_locks_is_bounded_without_a_memory_limit():
-    assert backlog.most_keys(SimpleNamespace(placement=Mock(spill_bytes=settings.LARGEST_BUFFER))) == 500_000
+def test_the_number_of_row_locks_is_bounded_without_a_memory_limit(monkeypatch, tmp_path):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings())
+    with closing(exdbsql.connect(tmp_path / "db")) as con:
+        assert con.session.coordination._most_keys == 500_000
 
 
 @pytest.mark.rocksdb
