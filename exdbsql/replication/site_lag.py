@@ -39,7 +39,7 @@ class LagService:
         self._asked: dict[int, _Question] = {}
 
     def answer(self, node_id: int, arguments: list[Any]) -> Any:
-        """Return the other learners that may not have applied a position, and those of them that lag by `LAG_S`."""
+        """Return the other learners that may lack a position, and those of them that owe an answer for `LAG_S`."""
         match arguments:
             case [str(kind), int(position)] if kind == _LAGGING:
                 status, (_, applied) = self._node().status(), self._node().place
@@ -102,7 +102,7 @@ class SiteLag:
         self.waited_s += monotonic() - now
 
     def _poll(self, end: float) -> None:
-        """Ask until the time `end`, or until no awaited site lags or the leader cannot say."""
+        """Ask until the time `end`, until all sites that lag are given up, or until the leader cannot say."""
         while True:
             self._request = self._request or self._node.send_to_peer(self._leader, [_LAGGING, self._position])
             if not self._request.wait(max(0, end - monotonic())):

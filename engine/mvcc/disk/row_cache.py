@@ -66,7 +66,8 @@ class CachedRows:
 
     def keep(self, items: Mapping[bytes, Item | None], size: int, writes: int) -> None:
         """Cache rows of `size` bytes that were read after `writes` writes."""
-        if len(items) >= BULK and len(self.young) >= LARGE:  # The collector never untracks a row with an enum label.
+        # The collector never untracks a row with an enum label, so it would take long to visit a large cache.
+        if len(items) >= BULK and len(self.young) >= LARGE:
             untrack_each(one for item in items.values() if item for one in (item, item[1]))
         with self.shared.lock:
             if writes == self.writes:

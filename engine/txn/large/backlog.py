@@ -27,7 +27,7 @@ Part = tuple[Any, Sequence[Any]]
 
 
 def most_keys(database: "EngineState") -> int:
-    """How many row locks, or other entries for single keys, a transaction may keep."""
+    """For how many row locks, or other entries for single keys, a transaction has memory."""
     return max(spilling.MOST_KEYS, database.placement.spill_bytes // _KEY_BYTES)
 
 

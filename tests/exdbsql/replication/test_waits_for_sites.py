@@ -148,6 +148,20 @@ def test_a_site_that_catches_up_between_two_waits_is_still_awaited(monkeypatch):
     assert not lag._given_up
 
 
+def test_a_late_answer_to_an_older_question_does_not_make_a_site_overdue(monkeypatch):
+    hub = Hub(monkeypatch, {1: (0, 0.1)})
+    for position in 1, 2:
+        hub.send_part(2 * LAG_S)
+        assert hub.service.answer(0, [site_lag._LAGGING, position]) == [[1], []]
+
+
+def test_the_sites_get_even_a_short_stage_before_its_plan(monkeypatch):
+    hub, sender = Hub(monkeypatch, {1: (0, 0.1)}), stage_sender.StageSender(Mock())
+    sender.node, sender._send = hub, lambda *_: hub.send_part(0.1)
+    sender.send_rows(b"token", Mock(own_builds=Builds), MagicMock(tables={}))
+    assert hub.now >= hub.applied_at[1]
+
+
 def test_the_waits_follow_a_new_leader(monkeypatch):
     hub = Hub(monkeypatch, {1: (0, 0.1)})
     lag, status, send = SiteLag(hub), hub.status(), hub.send_to_peer

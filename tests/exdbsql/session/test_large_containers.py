@@ -71,6 +71,14 @@ def test_a_large_commit_frees_the_cached_rows_gradually(con, monkeypatch):
     assert cached and not cache.young and any(call.args[0] is cached for call in disposed.call_args_list)
 
 
+@pytest.mark.parametrize(("large", "is_tracked"), [(0, False), (1, True)])
+def test_only_a_large_cache_untracks_its_rows(monkeypatch, large, is_tracked):
+    monkeypatch.setattr(row_cache, "LARGE", large)
+    rows = [(key, []) for key in range(row_cache.BULK)]
+    row_cache.CachedRows(Mock(memory_bytes=1 << 20)).keep({bytes(row[0]): (row[0], row) for row in rows}, 0, 0)
+    assert set(map(gc.is_tracked, rows)) == {is_tracked}
+
+
 @pytest.mark.parametrize(("size", "waits"), [(10, False), (stages.FEW_BYTES + 1, True)])
 def test_a_checkpoint_does_not_begin_right_after_a_large_commit(monkeypatch, size, waits):
     now, disk = [100.0], Mock(large_commit_at=0.0, flush_ahead=lambda: False)
