@@ -101,6 +101,7 @@ def test_logins_and_node_local_transactions_ask_the_hub_nothing(cluster, service
 
 def test_locking_writes_use_the_latest_replicated_row(cluster, service):
     hub = cluster.connect(HUB)
+    hub.execute("SET read_consistency = current")  # The site's commit can return before the hub has applied it.
     with connect(service) as con:
         con.execute("INSERT INTO stock VALUES (1, 0)")
         con.commit()
