@@ -103,6 +103,7 @@ class Membership:
     def stay(self) -> None:
         """Withdraw this node's request to leave."""
         self.leaving = False
+        self.goers.discard(self.core.id)
         self._wishes = [w for w in self._wishes if _subject(w) != self.core.id]
 
     def on_committed(self, configuration: Configuration) -> None:

@@ -89,7 +89,7 @@ def test_a_change_that_others_never_heard_of_makes_no_second_founder() -> None:
 
 def test_each_by_its_own_list_would_found_two(monkeypatch: pytest.MonkeyPatch) -> None:
     """What the rule about the founder is for."""
-    monkeypatch.setattr(Bootstrap, "_common_list", lambda founding, everyone: founding._remembered().members)
+    monkeypatch.setattr(Bootstrap, "_common_list", lambda founding, newest: founding._remembered().members)
     cluster = cluster_of(3, 1)
     crash_all(cluster, range(2))
     marker = cluster.markers[1]
@@ -175,3 +175,67 @@ def test_a_founder_that_others_went_on_without_finds_them() -> None:
     cluster.start(0, members(1, 1, 1))
     cluster.run(cluster.all_ready)
     assert len(clusters(cluster)) == 1
+
+
+def test_the_last_member_stays_listed_after_it_has_withdrawn_its_request_to_leave() -> None:
+    cluster = cluster_of(1)
+    cluster.nodes[0].leave()
+    cluster.run(for_ms=500)
+    cluster.nodes[0].come_back()
+    cluster.start(1, members(1, 1))
+    cluster.run(for_ms=5000)
+    assert phases(cluster) == {0: "normal", 1: "normal"}
+    assert cluster.nodes[1].status().members == members(1, 1)
+
+
+def test_a_list_that_only_a_stranger_remembers_founds_nothing() -> None:
+    """Node 1 was told that node 0 is the only member. Since then, node 2 has joined and node 0 has left."""
+    cluster = cluster_of(1)
+    old = clusters(cluster)
+    cluster.cut.add(frozenset((0, 1)))
+    cluster.start(1, members(1, 1, 1), founds=False)
+    cluster.start(2, members(1, 1, 1), founds=False)
+    cluster.run_exactly_until(lambda: phases(cluster)[2] == "normal")
+    cluster.part(0, 2)
+    cluster.run(lambda: cluster.nodes[1].core.configuration.ids() == {0})
+    cluster.heal()
+    for other in (0, 2):
+        cluster.part(1, other)
+    cluster.run(lambda: cluster.nodes[2].status().ready)
+    cluster.nodes[0].leave()
+    cluster.run(lambda: phases(cluster)[0] == "left")
+    cluster.crash(0)
+    cluster.cut = {frozenset((2, 0)), frozenset((2, 1))}
+    cluster.start(0, members(1, 1, 1), founds=False)
+    cluster.run(for_ms=5000)
+    assert phases(cluster) == {0: "asking", 1: "asking", 2: "normal"}
+    cluster.heal()
+    cluster.run(cluster.all_ready)
+    assert clusters(cluster) == old
+
+
+@pytest.mark.parametrize("left", [{"founds": False}, {"founds_after": frozenset({3, 4})}])
+def test_nodes_that_left_found_no_successor_from_an_old_list(left) -> None:
+    """Nodes 3 and 4 replaced nodes 1 and 2 while node 0 was down. The marker of node 0 still lists 0, 1 and 2."""
+    cluster = cluster_of(1, 1, 1)
+    old, everyone = clusters(cluster), members(1, 1, 1, 1, 1)
+    cluster.crash(0)
+    for node_id in (3, 4):
+        cluster.start(node_id, everyone)
+        cluster.run(cluster.all_ready)
+    for node_id in (1, 2):
+        cluster.nodes[node_id].leave()
+        cluster.run(lambda node_id=node_id: node_id not in cluster.markers)
+        cluster.crash(node_id)
+        if node_id == 1:
+            cluster.nodes[3].remove_member(0)
+    cluster.cut = {frozenset((one, other)) for one in range(3) for other in (3, 4)}
+    cluster.start(0, everyone)
+    for node_id in (1, 2):
+        cluster.start(node_id, everyone, **left)
+    cluster.run(for_ms=5000)
+    assert phases(cluster) == {0: "asking", 1: "asking", 2: "asking", 3: "normal", 4: "normal"}
+    assert cluster.nodes[0].status().waiting_for.endswith("no longer members: node 1, node 2")
+    cluster.heal()
+    cluster.run(cluster.all_ready)
+    assert clusters(cluster) == old
