@@ -80,9 +80,8 @@ class Deduplicator:
     def __init__(self) -> None:
         self._nodes: dict[int, _Incarnations] = {}
         self._outcomes: dict[tuple[int, ...], bool] = {}
-        self._order: deque[tuple[int, ...]] = (
-            deque()
-        )  # a dictionary is slow to find its first key where many were deleted
+        self._order: deque[tuple[int, int, int, bool]] = deque()
+        """The outcomes in their stored form, oldest first. Commits wait while a checkpoint copies them."""
 
     # ---- incarnations ----
 
@@ -143,11 +142,10 @@ class Deduplicator:
 
     def record(self, entry: Entry, committed: bool) -> None:
         """Record the outcome of an admitted entry."""
-        name = (entry.node_id, entry.incarnation, entry.number)
-        self._order.append(name)
-        self._outcomes[name] = committed
+        self._order.append(outcome := (entry.node_id, entry.incarnation, entry.number, committed))
+        self._outcomes[outcome[:3]] = committed
         if len(self._order) > KEPT_OUTCOMES:
-            del self._outcomes[oldest := self._order.popleft()]
+            del self._outcomes[oldest := self._order.popleft()[:3]]
             self._forget(oldest)
 
     def omit(self, entry: Entry) -> None:
@@ -200,7 +198,7 @@ class Deduplicator:
             s = node.settled
             settled = None if s is None else [s.floor, sorted(s.above), s.forgotten]
             nodes.append([node_id, node.newest, settled, list(node.over.items())])
-        return [nodes, [[*name, self._outcomes[name]] for name in self._order]]
+        return [nodes, list(self._order)]
 
     @classmethod
     def from_wire(cls, wire: list[Any]) -> "Deduplicator":
@@ -213,5 +211,5 @@ class Deduplicator:
                 numbers = _Settled(floor, set(above), forgotten)
             made._nodes[node_id] = _Incarnations(newest, numbers, dict(over))
         made._outcomes = {(i, inc, number): outcome for i, inc, number, outcome in wire[1]}
-        made._order.extend(made._outcomes)
+        made._order.extend((i, inc, number, outcome) for (i, inc, number), outcome in made._outcomes.items())
         return made

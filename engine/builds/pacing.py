@@ -7,6 +7,7 @@ that thread may itself be waiting for a core. During a pause, the commit runs wi
 from time import monotonic, sleep, thread_time
 from typing import Final, Protocol
 
+from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.builds.slices import SLICE_S
 from exdbsql.schema.threads.preemption import give_way
 
@@ -20,10 +21,11 @@ class Versioned(Protocol):
     """A database, whose `head` changes with each commit."""
 
     head: tuple[int, int]
+    disk: Disk
 
 
 class Pacing:
-    """The pauses of one thread. They take at most half of its time."""
+    """The pauses of one thread. They take at most half of its time, apart from the start of a checkpoint."""
 
     def __init__(self, database: Versioned) -> None:
         self._database = database
@@ -36,6 +38,9 @@ class Pacing:
         give_way()
         if self._database.head != self._head:
             self._head, self._busy_until = self._database.head, monotonic() + BUSY_S
-        if monotonic() < self._busy_until and (worked_s := thread_time() - self._resumed) >= SLICE_S:
+        if (now := monotonic()) < self._busy_until and (worked_s := thread_time() - self._resumed) >= SLICE_S:
+            (disk := self._database.disk).prepared_at = now
             sleep(min(max(SLICE_S, worked_s / 2), LONGEST_PAUSE_S))
+            while disk.is_saving and monotonic() < self._busy_until:
+                sleep(SLICE_S)
             self._resumed = thread_time()

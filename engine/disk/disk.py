@@ -69,6 +69,8 @@ class Disk:
         is_open: whether anything has used the disk.
         work_s: estimates the time to repeat all writes so far.
         large_commit_at: in a cluster, when the latest large commit began its last step.
+        prepared_at: when a build, a move or the preparation of a large commit last paused for other commits.
+        is_saving: a checkpoint is capturing the state, which commits wait for.
         is_committing: whether a write may belong to a logged commit, which may use the reserved free space.
         is_applying: a running node is applying a log entry. That may also use the reserve, and waits for space.
         is_closing: ends that wait.
@@ -83,8 +85,9 @@ class Disk:
         self, folder: Path | None = None, memory_bytes: int = DEFAULT_MEMORY, supervisor: Supervisor = PROCESS
     ) -> None:
         self.folder, self.memory_bytes = folder, memory_bytes
-        self.is_open = self.is_applying = self.is_closing = False
-        self.work_s, self.large_commit_at = 0.0, float("-inf")
+        self.is_open = self.is_applying = self.is_closing = self.is_saving = False
+        self.work_s = 0.0
+        self.large_commit_at = self.prepared_at = float("-inf")
         self.is_committing: Callable[[], bool] = lambda: False
         self.failure: DiskError | None = None
         self.damage = self.shortage = ""

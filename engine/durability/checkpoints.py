@@ -337,8 +337,13 @@ class Checkpoints:
         self._last_begun += 1
         self._schedule.begin()
         self._space.begin()
-        self._database.disk.flush()  # outside the commit lock, under which `make` flushes the rest
-        file, head, records = make()
+        disk = self._database.disk
+        try:
+            disk.is_saving = True
+            disk.flush()  # outside the commit lock, under which `make` flushes the rest
+            file, head, records = make()
+        finally:
+            disk.is_saving = False
         self._rest, self.is_under_way = (file, records), True
         # What has made it due is nothing that the next commit alone has to answer for.
         self._written_for, self._next_due_at_s = self._log.end, self._limit_s()

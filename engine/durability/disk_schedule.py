@@ -16,6 +16,9 @@ from exdbsql.engine.log.wal import WriteAheadLog
 BUSY_WORK_S: Final = 2.0
 IDLE_WORK_S: Final = 0.1
 """Less work since the last checkpoint is left to recovery."""
+PREPARING_WORK_S: Final = 30.0
+"""Replaces `BUSY_WORK_S` while `Disk.prepared_at` is recent. A checkpoint would delay commits without saving that work."""
+_RECENT_S: Final = 1.0
 
 OBSOLETE_BYTES: Final = 1 << 20
 _BUSY_OBSOLETE_SHARE: Final = 0.5
@@ -40,9 +43,12 @@ class DiskSchedule:
     def is_due(self) -> bool:
         """Whether a checkpoint should begin. Each commit may ask."""
         work_s = self._disk.work_s - self._saved_s
-        if work_s > self._limit_s and not self._is_wanted:
+        if work_s > self._limit_s and not self._is_wanted and (work_s > PREPARING_WORK_S or not self._is_preparing()):
             self._is_wanted, self._limit_s = work_s > self._load_s(), work_s + BUSY_WORK_S
         return self._is_wanted and monotonic() >= self._retry_at
+
+    def _is_preparing(self) -> bool:
+        return monotonic() < self._disk.prepared_at + _RECENT_S
 
     def has_flushed(self) -> bool:
         """Return False while `Disk.flush_ahead` is at work or `large_commit_at` is recent, for a limited time."""

@@ -40,6 +40,8 @@ FORMAT: Final = 1
 ROWS_PER_CHUNK: Final = 10_000
 """Bound where the caller gives none."""
 _CLAIMS_PER_CHUNK: Final = 50
+_ENTRIES_PER_CHUNK: Final = 1000
+"""Of certification's memory. Commits wait while a chunk of a checkpoint is encoded."""
 KEYS_PER_ROW: Final = 10
 """So many keys of certification's memory count as one row where a chunk is bounded by its rows."""
 
@@ -182,7 +184,7 @@ def _memory_batches(memory: list[Remembered], live: set[int], max_keys: int) -> 
             continue  # dropped since, or under other keys
         for start in range(0, len(keys), max_keys):
             piece = keys[start : start + max_keys]
-            if len(piece) > room:
+            if len(piece) > room or len(batch) >= _ENTRIES_PER_CHUNK:
                 yield batch
                 batch, room = [], max_keys
             batch.append([position, origin, table_id, piece])

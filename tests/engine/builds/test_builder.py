@@ -341,6 +341,24 @@ def test_work_pauses_only_while_others_commit(indexing, monkeypatch):
     assert len(pauses) == 1
 
 
+@pytest.mark.parametrize(("saving_s", "paused_s"), [(0, 0), (0.1, 0.1), (100, pacing.BUSY_S)])
+def test_work_waits_for_the_start_of_a_checkpoint_for_a_limited_time(indexing, monkeypatch, saving_s, paused_s):
+    db, writer, _ = indexing
+    now = [0.0]
+
+    def sleep(_):
+        now[0] += 0.001
+        db.disk.is_saving = now[0] < saving_s
+
+    monkeypatch.setattr(pacing, "sleep", sleep)
+    monkeypatch.setattr(pacing, "thread_time", count().__next__)
+    monkeypatch.setattr(pacing, "monotonic", lambda: now[0])
+    paced = pacing.Pacing(db)
+    writer.write()
+    paced.pause()
+    assert (now[0], db.disk.prepared_at) == (pytest.approx(paused_s, abs=0.003), 0)
+
+
 def test_a_rehearsal_that_ends_at_the_claim_does_not_release_the_builds():
     builds, closed = Builds(), []
     builds.kept = [SimpleNamespace(build=SimpleNamespace(close=lambda: closed.append(1)))]

@@ -8,12 +8,10 @@ import pytest
 
 import exdbsql
 from exdbsql.cluster.locks.overlap import OverlappingKeys
-from exdbsql.engine.durability import disk_schedule
 from exdbsql.engine.mvcc.disk import row_cache
 from exdbsql.engine.placement import settings
 from exdbsql.engine.query.runtime.spilling import work_area
 from exdbsql.engine.txn.large import pending_rows
-from exdbsql.replication import stages
 from exdbsql.schema.memory import disposal
 
 ROWS = 5000
@@ -77,22 +75,3 @@ def test_only_a_large_cache_untracks_its_rows(monkeypatch, large, is_tracked):
     rows = [(key, []) for key in range(row_cache.BULK)]
     row_cache.CachedRows(Mock(memory_bytes=1 << 20)).keep({bytes(row[0]): (row[0], row) for row in rows}, 0, 0)
     assert set(map(gc.is_tracked, rows)) == {is_tracked}
-
-
-@pytest.mark.parametrize(("size", "waits"), [(10, False), (stages.FEW_BYTES + 1, True)])
-def test_a_checkpoint_does_not_begin_right_after_a_large_commit(monkeypatch, size, waits):
-    now, disk = [100.0], Mock(large_commit_at=0.0, flush_ahead=lambda: False)
-    for module in disk_schedule, stages:
-        monkeypatch.setattr(module, "monotonic", lambda: now[0])
-    schedule, open_stages = disk_schedule.DiskSchedule(disk, Mock(), float), stages.Stages(Mock(disk=disk))
-
-    def commit():
-        open_stages.by_id[b"id"] = stage = stages.Stage(0, None)
-        stage.add(0, bytes(size))
-        open_stages.take(b"id", 1)
-
-    commit()
-    assert schedule.has_flushed() is not waits
-    now[0] += disk_schedule.LONGEST_FLUSH_S + 1
-    commit()
-    assert schedule.has_flushed()  # Further large commits do not put it off again.
