@@ -12,8 +12,7 @@ nodes in numbered rounds. The answers decide:
    lose. One fixed node founds a successor: the first member of the list before any pending change. All nodes must have
    been stateless at the same moment. Two rounds prove this if the second starts after all answers to the first, and
    each node answers both in the same incarnation and in phase `asking`: a node never loses its state within an
-   incarnation. The founder records the successor before announcing it, so a cluster has at most one. Nodes that have
-   left the cluster have no marker, so they must not be a quorum of the newest list: they may have committed a newer one.
+   incarnation. The founder records the successor before announcing it, so a cluster has at most one.
 4. A node whose marker names the predecessor of another cluster moves to that cluster (lineage.py).
 5. Otherwise the node waits and reports for which nodes. A node that left a cluster takes no part in rule 2 while that
    cluster may exist, or while it holds that cluster's rows (`ReplicaConfig.founds_after` and `founds`).
@@ -107,8 +106,8 @@ class Bootstrap:
 
     def _tell(self, to: int, round_: int, reply: bool) -> None:
         c = self.core
-        abstains = not self._is_free() if c.phase == WAITING else c.phase == ASKING and self._has_left()
-        own = () if abstains else tuple(c.known[i] for i in sorted(c.own_list()))
+        founds = c.phase != WAITING or self._is_free()  # else it tells no list, and nobody founds with it
+        own = tuple(c.known[i] for i in sorted(c.own_list())) if founds else ()
         phase = RECOVERING if c.rollback.is_asking else c.phase  # it holds data, which rules out a successor
         known = self._remembered()
         if c.sites.is_gated(to):  # Without a leader, each site would get the list of all sites several times a second.
@@ -118,16 +117,6 @@ class Bootstrap:
     def _is_free(self) -> bool:
         """Whether this node may take part in a first bootstrap."""
         return self.core.config.founds and not self._silent_former_members()
-
-    def _has_left(self) -> bool:
-        """Whether this node has left a cluster, and has not been listed in one since."""
-        c = self.core
-        return not c.has_marker and (not c.config.founds or bool(c.config.founds_after))
-
-    def _leavers(self) -> set[int]:
-        """The asking nodes that have left their cluster, including this one."""
-        others = {i for i, f in self.facts.items() if f.hello.phase == ASKING and not f.hello.members}
-        return others | {self.core.id} if self._has_left() else others
 
     def _silent_former_members(self) -> set[int]:
         """The nodes that may still run the cluster that this node left. Members that left later name further ones."""
@@ -299,16 +288,13 @@ class Bootstrap:
             if i in everyone and f.round == self.round and (f.hello.phase, f.hello.cluster) == (ASKING, c.cluster)
         }
         holds_state = any(f.hello.phase in IN_CLUSTER for f in self.facts.values())
-        if holds_state or everyone.difference(asking, (c.id,)):
-            return
-        newest = self._newest_list(everyone)
-        if newest is None or not c.rule.is_half(newest, everyone - self._leavers()):
+        if holds_state or not everyone or everyone.difference(asking, (c.id,)):
             return
         if self._complete != asking:
             self._complete = asking
             self._next_round()
             return
-        members = self._common_list(newest)
+        members = self._common_list(everyone)
         if c.id == min((m.node_id for m in members if m.rank > 0 or c.rule.callback is not None), default=-1):
             self._found(members, lineage.after(c.cluster, c.lineage), True)
 
@@ -334,16 +320,13 @@ class Bootstrap:
             todo |= lists.get(node_id, EMPTY).ids() - everyone
         return everyone
 
-    def _newest_list(self, everyone: set[int]) -> Configuration | None:
-        """The newest list that one of these nodes remembers, or None."""
-        return max((one for i, one in self._lists().items() if i in everyone), key=lambda one: one.place, default=None)
-
-    def _common_list(self, newest: Configuration) -> tuple[Member, ...]:
+    def _common_list(self, everyone: set[int]) -> tuple[Member, ...]:
         """The list before the change that was under way when all lost their memory, if there was one.
 
         All come to the same list, and so to the same founder, also those who never heard of that change
         (docs/internals/consensus.md).
         """
+        newest = max((one for i, one in self._lists().items() if i in everyone), key=lambda one: one.place)
         return newest.members if newest.outgoing is None else newest.outgoing
 
     def _next_round(self) -> None:
@@ -514,8 +497,6 @@ class Bootstrap:
             i for i in everyone.intersection(self.facts) if self.facts[i].hello.cluster not in (0, c.cluster)
         )
         elsewhere = f"; members of another cluster: {_names(astray)}" if astray else ""
-        if not c.config.confined and (left := sorted(self._everyone() & self._leavers())):
-            elsewhere += f"; no longer members: {_names(left)}"
         or_all = "" if c.rollback.is_asking else ", or for all members"
         holds = "its data directory is an older copy" if c.rollback.is_asking else "holds nothing"
         return (

@@ -31,8 +31,7 @@ class Hello(NamedTuple):
     member: Member
     """The sender itself."""
     members: tuple[Member, ...]
-    """The list that the node was started with. It is empty if the node has left a cluster and must not help to found
-    one, and between a confined site and its hub."""
+    """The list that the node was started with."""
     configuration: Configuration
     """The newest member list of its cluster that it knows, or that its marker tells; empty where it knows none. A
     waiting node names the members of the cluster that it left."""

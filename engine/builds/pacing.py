@@ -41,6 +41,6 @@ class Pacing:
         if (now := monotonic()) < self._busy_until and (worked_s := thread_time() - self._resumed) >= SLICE_S:
             (disk := self._database.disk).prepared_at = now
             sleep(min(max(SLICE_S, worked_s / 2), LONGEST_PAUSE_S))
-            while disk.is_saving and monotonic() < self._busy_until:
+            while disk.is_saving and monotonic() < self._busy_until and give_way():
                 sleep(SLICE_S)
             self._resumed = thread_time()

@@ -70,7 +70,7 @@ class Disk:
         work_s: estimates the time to repeat all writes so far.
         large_commit_at: in a cluster, when the latest large commit began its last step.
         prepared_at: when a build, a move or the preparation of a large commit last paused for other commits.
-        is_saving: a checkpoint is capturing the state, which commits wait for.
+        is_saving: a checkpoint is flushing the buffers or capturing the state.
         is_committing: whether a write may belong to a logged commit, which may use the reserved free space.
         is_applying: a running node is applying a log entry. That may also use the reserve, and waits for space.
         is_closing: ends that wait.

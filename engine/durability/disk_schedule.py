@@ -17,7 +17,7 @@ BUSY_WORK_S: Final = 2.0
 IDLE_WORK_S: Final = 0.1
 """Less work since the last checkpoint is left to recovery."""
 PREPARING_WORK_S: Final = 30.0
-"""Replaces `BUSY_WORK_S` while `Disk.prepared_at` is recent. A checkpoint would delay commits without saving that work."""
+"""Replaces `BUSY_WORK_S` while `Disk.prepared_at` is recent. No checkpoint can save uncommitted work."""
 _RECENT_S: Final = 1.0
 
 OBSOLETE_BYTES: Final = 1 << 20

@@ -150,6 +150,20 @@ def test_a_large_commit_returns_with_its_checkpoint(folder, monkeypatch, limit):
         assert storage._log.size < 100
 
 
+def test_long_work_can_see_that_a_checkpoint_begins_and_that_it_has_failed(folder, monkeypatch):
+    seen = []
+
+    def fail(_):
+        seen.append(disk.is_saving)
+        raise disk_error(OSError("no copy"))
+
+    with opened(folder) as (con, storage), monkeypatch.context() as patch:
+        patch.setattr(disk := storage.engine.disk, "save", fail)
+        with pytest.raises(exdbsql.OperationalError, match="no copy"):
+            con.execute("CHECKPOINT")
+        assert (set(seen), disk.is_saving) == ({True}, False)
+
+
 def test_an_idle_database_saves_a_move(tmp_path, monkeypatch):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings())
     monkeypatch.setattr(disk_schedule, "IDLE_WORK_S", 0.001)

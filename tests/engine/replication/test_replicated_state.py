@@ -69,6 +69,15 @@ def test_chunks_are_bounded(source: Database) -> None:
     assert len(source.snapshots) == 0
 
 
+def test_a_chunk_has_few_entries_of_certification(source: Database, monkeypatch: pytest.MonkeyPatch) -> None:
+    def memory():
+        return [chunk[1] for chunk in map(unpack, source.export_replicated()) if chunk[0] == "memory"]
+
+    (entries,) = memory()
+    monkeypatch.setattr("exdbsql.engine.replication.replicated_state._ENTRIES_PER_CHUNK", 1)
+    assert len(entries) > 1 and memory() == [[one] for one in entries]
+
+
 def test_later_commits_do_not_disturb_it(source: Database, make_database: Make) -> None:
     before = all_rows(source)
     chunks = source.export_replicated(max_rows=5)

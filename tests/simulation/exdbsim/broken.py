@@ -410,12 +410,18 @@ def founds_without_the_others(replica: Replica) -> None:
 def founds_anew_by_its_own_list(replica: Replica) -> None:
     """R8: who founds anew is the first of the list that a node has itself, however old it is."""
     founding = replica.core.bootstrap
-    founding._common_list = lambda newest: founding._remembered().members  # type: ignore[method-assign]
+    founding._common_list = lambda everyone: founding._remembered().members  # type: ignore[method-assign]
 
 
 def founds_anew_by_the_newest_list(replica: Replica) -> None:
     """R8: who founds anew is the first of the newest list, also where that is a change of which others have not heard."""
-    replica.core.bootstrap._common_list = lambda newest: newest.members  # type: ignore[method-assign]
+    founding = replica.core.bootstrap
+
+    def patched(everyone: set[int]) -> tuple[Member, ...]:
+        known = [one for i, one in founding._lists().items() if i in everyone]
+        return max(known, key=lambda one: one.place).members
+
+    founding._common_list = patched  # type: ignore[method-assign]
 
 
 def forgets_the_list_before(replica: Replica) -> None:
