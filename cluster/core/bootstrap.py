@@ -130,11 +130,14 @@ class Bootstrap:
         return seen - {self.core.id} - self.facts.keys()
 
     def _remembered(self) -> Configuration:
-        """The newest list of its cluster that this node knows: while it asks, perhaps only its marker does."""
+        """The newest list of its cluster that this node knows: while it asks, perhaps only its marker does.
+
+        The marker of a node that has left counts too. It names the members that may have continued without it.
+        """
         c = self.core
         if c.phase == WAITING and c.config.founds_after:
             return Configuration(0, tuple(c.known.get(i, Member(i, "", 0)) for i in sorted(c.config.founds_after)))
-        last = c.last_marker
+        last = c.last_marker or c.config.left_marker
         if c.phase != ASKING or last is None or last.cluster != c.cluster:
             return c.configuration
         newer = not c.configuration.members or last.configuration.place > c.configuration.place
@@ -288,7 +291,7 @@ class Bootstrap:
             if i in everyone and f.round == self.round and (f.hello.phase, f.hello.cluster) == (ASKING, c.cluster)
         }
         holds_state = any(f.hello.phase in IN_CLUSTER for f in self.facts.values())
-        if holds_state or not everyone or everyone.difference(asking, (c.id,)):
+        if holds_state or everyone.difference(asking, (c.id,)) or everyone.isdisjoint(self._lists()):
             return
         if self._complete != asking:
             self._complete = asking

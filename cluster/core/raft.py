@@ -643,14 +643,16 @@ class Core:
         if last is not None and same and (self.id not in newest.ids() or self._is_replaying(last, newest)):
             # An older list, or one without this node, replaces nothing; but from here on it takes part.
             marker = last._replace(founding=founding)
-        elif self.id not in newest.ids():
+        elif self.id not in newest.ids() or self._is_replaying(self.config.left_marker, newest):
             return
         marker = marker._replace(watermarks=self.rollback.watermarks())
         if marker != last:
             self.marker = self.last_marker = marker
 
-    def _is_replaying(self, last: Marker, newest: Configuration) -> bool:
+    def _is_replaying(self, last: Marker | None, newest: Configuration) -> bool:
         """Whether this node has acknowledged a newer list in an earlier incarnation, and is not back there yet."""
+        if last is None or last.cluster != self.cluster:
+            return False
         return self.phase == RECOVERING and newest.place < last.configuration.place
 
     def refresh_presence(self) -> None:

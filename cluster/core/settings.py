@@ -24,6 +24,7 @@ class ReplicaConfig:
         seed: for the spread of election time-outs; any number, e.g. random.
         members: the list as this node knows it, itself included; a node whose address is "" is not known to it.
         marker: what the state folder holds, or None (R8).
+        left_marker: instead of `marker`, the last one of the cluster that this node has left.
         saved: what a durable node's disk holds, or None.
         durable: Ready carries a `save`, and nothing counts before `saved()`.
         heartbeat_ms: between heartbeats of a leader.
@@ -88,3 +89,4 @@ class ReplicaConfig:
     quorum_callback: QuorumCallback | None = None
     founds: bool = True
     founds_after: frozenset[int] = frozenset()
+    left_marker: Marker | None = None

@@ -171,7 +171,7 @@ class Runtime:
                 founds = left is None or not is_durable
             if left is not None:
                 former = frozenset(member.node_id for member in left.members if member.addr)
-                config = replace(config, founds_after=former - {self.node_id})
+                config = replace(config, founds_after=former - {self.node_id}, left_marker=left)
             self.replica = Replica(replace(config, durable=is_durable, saved=saved, founds=founds), machine)
             if left is not None:
                 self.left_cluster = left.cluster

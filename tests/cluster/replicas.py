@@ -51,6 +51,7 @@ class Cluster:
         self.nodes: dict[int, Replica] = {}
         self.ledgers: dict[int, Ledger] = {}
         self.markers: dict[int, Marker] = {}
+        self.left_markers: dict[int, Marker] = {}
         self.events: dict[int, list[Event]] = {}
         self.outcomes: dict[int, dict[int, object]] = {}
         self.cut: set[frozenset[int]] = set()
@@ -72,6 +73,7 @@ class Cluster:
             seed=self.starts,
             members=members,
             marker=self.markers.get(node_id),
+            left_marker=None if node_id in self.markers else self.left_markers.get(node_id),
             quorum_callback=callback,
             **options,
         )
@@ -136,8 +138,8 @@ class Cluster:
                 ready = replica.ready()
                 if ready.marker is not None:
                     self.markers[node_id] = ready.marker
-                if ready.remove_marker:
-                    self.markers.pop(node_id, None)
+                if ready.remove_marker and (marker := self.markers.pop(node_id, None)) and replica.core.phase == "left":
+                    self.left_markers[node_id] = marker
                 self.events[node_id] += ready.events
                 self.outcomes[node_id] |= dict(ready.outcomes)
                 for to, message in ready.messages:

@@ -6,7 +6,7 @@ import pytest
 from replicas import Cluster, cluster_of, members
 
 from exdbsql.cluster.core.bootstrap import Bootstrap
-from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.core.configuration import EMPTY, Member
 from exdbsql.cluster.core.ready import Refused
 
 
@@ -89,7 +89,7 @@ def test_a_change_that_others_never_heard_of_makes_no_second_founder() -> None:
 
 def test_each_by_its_own_list_would_found_two(monkeypatch: pytest.MonkeyPatch) -> None:
     """What the rule about the founder is for."""
-    monkeypatch.setattr(Bootstrap, "_common_list", lambda founding, newest: founding._remembered().members)
+    monkeypatch.setattr(Bootstrap, "_common_list", lambda founding, everyone: founding._remembered().members)
     cluster = cluster_of(3, 1)
     crash_all(cluster, range(2))
     marker = cluster.markers[1]
@@ -189,7 +189,7 @@ def test_the_last_member_stays_listed_after_it_has_withdrawn_its_request_to_leav
 
 
 def test_a_list_that_only_a_stranger_remembers_founds_nothing() -> None:
-    """Node 1 was told that node 0 is the only member. Since then, node 2 has joined and node 0 has left."""
+    """Node 1 was told that node 0 is the only member. Then node 2 joined, and node 0 left and lost its file."""
     cluster = cluster_of(1)
     old = clusters(cluster)
     cluster.cut.add(frozenset((0, 1)))
@@ -206,6 +206,7 @@ def test_a_list_that_only_a_stranger_remembers_founds_nothing() -> None:
     cluster.run(lambda: phases(cluster)[0] == "left")
     cluster.crash(0)
     cluster.cut = {frozenset((2, 0)), frozenset((2, 1))}
+    cluster.left_markers.clear()
     cluster.start(0, members(1, 1, 1), founds=False)
     cluster.run(for_ms=5000)
     assert phases(cluster) == {0: "asking", 1: "asking", 2: "normal"}
@@ -214,28 +215,51 @@ def test_a_list_that_only_a_stranger_remembers_founds_nothing() -> None:
     assert clusters(cluster) == old
 
 
-@pytest.mark.parametrize("left", [{"founds": False}, {"founds_after": frozenset({3, 4})}])
-def test_nodes_that_left_found_no_successor_from_an_old_list(left) -> None:
-    """Nodes 3 and 4 replaced nodes 1 and 2 while node 0 was down. The marker of node 0 still lists 0, 1 and 2."""
+FIVE = members(1, 1, 1, 1, 1)
+
+
+def replaced_while_node_0_is_down() -> Cluster:
+    """Nodes 3 and 4 join, and nodes 1 and 2 leave. The marker of node 0 still lists 0, 1 and 2."""
     cluster = cluster_of(1, 1, 1)
-    old, everyone = clusters(cluster), members(1, 1, 1, 1, 1)
     cluster.crash(0)
     for node_id in (3, 4):
-        cluster.start(node_id, everyone)
+        cluster.start(node_id, FIVE)
         cluster.run(cluster.all_ready)
     for node_id in (1, 2):
         cluster.nodes[node_id].leave()
         cluster.run(lambda node_id=node_id: node_id not in cluster.markers)
         cluster.crash(node_id)
-        if node_id == 1:
-            cluster.nodes[3].remove_member(0)
+    return cluster
+
+
+@pytest.mark.parametrize("replays", [False, True])
+def test_nodes_that_left_found_no_successor_from_an_old_list(replays: bool) -> None:
+    """With `replays`, they have begun to join again, and crashed among the old lists of the log."""
+    cluster = replaced_while_node_0_is_down()
+    old = clusters(cluster)
+    for node_id in (1, 2) if replays else ():
+        core = cluster.start(node_id, FIVE, founds=False).core
+        cluster.run_exactly_until(lambda core=core: core.phase == "recovering")
+        core.adopted, core.configurations = EMPTY, [cluster.markers[0].configuration]
+        core.refresh()
+        assert core.marker is None
+        cluster.crash(node_id)
     cluster.cut = {frozenset((one, other)) for one in range(3) for other in (3, 4)}
-    cluster.start(0, everyone)
-    for node_id in (1, 2):
-        cluster.start(node_id, everyone, **left)
+    for node_id in range(3):
+        cluster.start(node_id, FIVE, founds=not node_id)
     cluster.run(for_ms=5000)
     assert phases(cluster) == {0: "asking", 1: "asking", 2: "asking", 3: "normal", 4: "normal"}
-    assert cluster.nodes[0].status().waiting_for.endswith("no longer members: node 1, node 2")
+    assert cluster.nodes[0].status().waiting_for.endswith("not heard of: node 3, node 4")
     cluster.heal()
     cluster.run(cluster.all_ready)
     assert clusters(cluster) == old
+
+
+def test_a_lost_cluster_gets_a_successor_although_its_founder_remembers_only_nodes_that_left() -> None:
+    cluster = replaced_while_node_0_is_down()
+    old = clusters(cluster)
+    crash_all(cluster, (3, 4))
+    for node_id in range(5):
+        cluster.start(node_id, FIVE, founds=node_id not in (1, 2))
+    cluster.run(cluster.all_ready)
+    assert len(clusters(cluster)) == 1 and clusters(cluster) != old

@@ -57,4 +57,4 @@ def test_the_cluster_outlives_its_members(seed):
         come_back(cluster, node_id)
     cluster.heal()
     cluster.run(lambda: restart_those_that_left(cluster) or cluster.all_ready(), for_ms=30_000)
-    assert [b"kept"] in [ledger.lines for ledger in cluster.ledgers.values()]
+    assert [ledger.lines for ledger in cluster.ledgers.values()] == [[b"kept"]] * 3

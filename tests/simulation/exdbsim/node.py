@@ -7,7 +7,7 @@ from collections.abc import Callable
 from exdbsim.disk import Disk
 from exdbsim.machine import Machine, Model
 from exdbsql.cluster.core.configuration import Member
-from exdbsql.cluster.core.ready import Marker, Ready
+from exdbsql.cluster.core.ready import Left, Marker, Ready
 from exdbsql.cluster.replica.disk import DiskWriter
 from exdbsql.cluster.replica.replica import Replica, ReplicaConfig
 
@@ -28,6 +28,7 @@ class SimNode:
         self.members = members
         self.durable = durable
         self.marker: Marker | None = None
+        self.left_marker: Marker | None = None
         self.disk = Disk(eagerness=0.04)
         self.up = False
         self.gone = False
@@ -58,6 +59,7 @@ class SimNode:
             seed=seed,
             members=self.members,
             marker=self.marker,
+            left_marker=self.left_marker,
             saved=self.disk.read() if self.durable else None,
             durable=self.durable,
             debug=True,
@@ -71,14 +73,15 @@ class SimNode:
     def keep(self, ready: Ready, steps: int = 3) -> None:
         """The first steps of a Ready: 1 the marker, 2 the disk, 3 the end of the marker (which comes at once where there is no disk)."""
         if steps >= 1 and ready.marker is not None:
-            self.marker = ready.marker
+            self.marker, self.left_marker = ready.marker, None
         if steps >= 2 and self.keeper is not None:
             if ready.save is not None:
                 self.keeper.save(ready.save)
             if ready.remove_marker:
                 self.keeper.erase()
         if ready.remove_marker and steps >= (1 if self.keeper is None else 3):
-            self.marker = None
+            has_left = any(isinstance(event, Left) for event in ready.events)
+            self.marker, self.left_marker = None, (self.marker or self.left_marker) if has_left else None
 
     def crash_disk(self) -> None:
         """What was not synced may be gone; and the marker, where it lies elsewhere, and is not needed."""
@@ -88,5 +91,5 @@ class SimNode:
 
     def forget(self) -> None:
         """The folders of the node are emptied."""
-        self.marker = None
+        self.marker = self.left_marker = None
         self.disk.erase()
