@@ -206,12 +206,18 @@ class Bootstrap:
         c = self.core
         others = [f.hello for f in self.facts.values() if f.hello.cluster not in (0, c.cluster)]
         alive = [hello for hello in others if hello.phase in IN_CLUSTER]
-        for hello in alive or [hello for hello in others if hello.phase == ASKING]:
+        for hello in alive or [hello for hello in others if hello.phase == ASKING and self._may_follow(hello)]:
             self._ask_in(hello)
             return
         if self._may_found() and self._all_had_time():
             members = tuple(c.known[i] for i in sorted(c.own_list()))
             self._found(members, lineage.of_list(members), False)
+
+    def _may_follow(self, hello: Hello) -> bool:
+        """Whether this node may follow an asking node: not if the cluster that it left may be a live successor."""
+        c, left = self.core, self.core.config.left_marker
+        is_ruled_out = left is None or c.has_marker or left.cluster in (hello.cluster, *hello.lineage)
+        return is_ruled_out or not self._silent_former_members()
 
     def _ask_in(self, hello: Hello) -> None:
         """This node belongs to those who ask in that cluster from now on."""
@@ -231,7 +237,7 @@ class Bootstrap:
         """
         c = self.core
         others = [f.hello for f in self.facts.values() if f.hello.configuration.members and f.hello.cluster]
-        others = [hello for hello in others if hello.phase == ASKING or hello.phase in IN_CLUSTER]
+        others = [one for one in others if one.phase in IN_CLUSTER or (one.phase == ASKING and self._may_follow(one))]
         alive = [hello for hello in others if hello.phase in IN_CLUSTER]
         for some in (alive, others):
             if any(hello.cluster == c.cluster for hello in some):

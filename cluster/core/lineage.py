@@ -17,7 +17,7 @@ configurations. Two consecutive rounds of Hello establish that all of S were ask
 configuration in S, and P the newest ever committed.
 
 1. E is P or a successor of P. Otherwise a quorum of a list of E would have committed something newer (I2). That quorum
-   is in S, and its files would show it. A node keeps its file and reports that list also after it has left.
+   is in S, and its files would show it. Nodes that have left count with the files that they keep.
 2. X cannot elect a leader again. That needs a quorum of a list shared by P and E, but all those nodes are asking and
    none can answer. The membership files of X no longer change.
 3. Only one node may initiate: the first with a nonzero rank in E, or in E's old list if E is joint. If P is not joint,

@@ -232,7 +232,7 @@ class Ready:
         marker: write it (synced) before anything else.
         save: for durable nodes; afterwards call `Replica.saved(save)`.
         remove_marker: a cluster without disks ended in good order, or this node left: erase what was saved, then remove
-            the marker.
+            the marker. A node that left keeps it as `ReplicaConfig.left_marker`.
         messages: (receiver, message). A receiver that is not connected: drop it. Pieces of a snapshot go over the
             connection for bulk data. Messages to one receiver should keep their order, but need not.
         outcomes: (number that `submit` gave, result): what `StateMachine.apply` returned on this node for a command, or

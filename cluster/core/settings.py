@@ -24,7 +24,7 @@ class ReplicaConfig:
         seed: for the spread of election time-outs; any number, e.g. random.
         members: the list as this node knows it, itself included; a node whose address is "" is not known to it.
         marker: what the state folder holds, or None (R8).
-        left_marker: instead of `marker`, the last one of the cluster that this node has left.
+        left_marker: the marker that this node kept when it left its cluster; None if `marker` is set.
         saved: what a durable node's disk holds, or None.
         durable: Ready carries a `save`, and nothing counts before `saved()`.
         heartbeat_ms: between heartbeats of a leader.
@@ -51,8 +51,6 @@ class ReplicaConfig:
         quorum_callback: replaces the rank rule; gets the ids of the other nodes in question.
         founds: takes part in founding a cluster where it finds none. False: it comes back to the one that it left, and
             waits for that.
-        founds_after: the members of the cluster that it left. It takes part in a first bootstrap only when all of them
-            have answered and are in no cluster.
     """
 
     node_id: int
@@ -88,5 +86,10 @@ class ReplicaConfig:
     debug: bool = False
     quorum_callback: QuorumCallback | None = None
     founds: bool = True
-    founds_after: frozenset[int] = frozenset()
     left_marker: Marker | None = None
+
+    @property
+    def founds_after(self) -> frozenset[int]:
+        """The other members of the cluster that this node left. A first bootstrap waits for their answers."""
+        members = () if self.left_marker is None else self.left_marker.members
+        return frozenset(member.node_id for member in members if member.addr) - {self.node_id}

@@ -169,10 +169,8 @@ class Runtime:
             if founds is None:
                 # A new cluster would begin without the rows that the disk still has.
                 founds = left is None or not is_durable
-            if left is not None:
-                former = frozenset(member.node_id for member in left.members if member.addr)
-                config = replace(config, founds_after=former - {self.node_id}, left_marker=left)
-            self.replica = Replica(replace(config, durable=is_durable, saved=saved, founds=founds), machine)
+            config = replace(config, durable=is_durable, saved=saved, founds=founds, left_marker=left)
+            self.replica = Replica(config, machine)
             if left is not None:
                 self.left_cluster = left.cluster
                 self._look_for_former_cluster(left.members)

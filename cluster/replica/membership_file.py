@@ -8,8 +8,8 @@ cluster removes the file.
 The file is JSON, so that an operator can inspect it. It is replaced atomically (write, sync, rename). An unreadable
 file raises an error that names it, because a guess could create a second cluster.
 
-After a node leaves, the file records that it is no longer a member but keeps the other members' addresses. Nodes that have
-left could otherwise found a second cluster from their configured lists.
+After a node leaves, the file records that it is no longer a member but keeps the member list. Nodes that have left could
+otherwise found a second cluster, from their configured lists or from the outdated list of another node.
 """
 
 import json

@@ -25,7 +25,10 @@ class Versioned(Protocol):
 
 
 class Pacing:
-    """The pauses of one thread. They take at most half of its time, apart from the start of a checkpoint."""
+    """The pauses of one thread. They take at most half of its time.
+
+    While a checkpoint captures the state, a pause lasts up to `BUSY_S`.
+    """
 
     def __init__(self, database: Versioned) -> None:
         self._database = database
@@ -41,6 +44,7 @@ class Pacing:
         if (now := monotonic()) < self._busy_until and (worked_s := thread_time() - self._resumed) >= SLICE_S:
             (disk := self._database.disk).prepared_at = now
             sleep(min(max(SLICE_S, worked_s / 2), LONGEST_PAUSE_S))
-            while disk.is_saving and monotonic() < self._busy_until and give_way():
+            while disk.is_saving and monotonic() < self._busy_until:
+                give_way()
                 sleep(SLICE_S)
             self._resumed = thread_time()

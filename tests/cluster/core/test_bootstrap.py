@@ -6,7 +6,7 @@ import pytest
 from replicas import Cluster, cluster_of, members
 
 from exdbsql.cluster.core.bootstrap import Bootstrap
-from exdbsql.cluster.core.configuration import EMPTY, Member
+from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.ready import Refused
 
 
@@ -232,18 +232,9 @@ def replaced_while_node_0_is_down() -> Cluster:
     return cluster
 
 
-@pytest.mark.parametrize("replays", [False, True])
-def test_nodes_that_left_found_no_successor_from_an_old_list(replays: bool) -> None:
-    """With `replays`, they have begun to join again, and crashed among the old lists of the log."""
+def test_nodes_that_left_found_no_successor_from_an_old_list() -> None:
     cluster = replaced_while_node_0_is_down()
     old = clusters(cluster)
-    for node_id in (1, 2) if replays else ():
-        core = cluster.start(node_id, FIVE, founds=False).core
-        cluster.run_exactly_until(lambda core=core: core.phase == "recovering")
-        core.adopted, core.configurations = EMPTY, [cluster.markers[0].configuration]
-        core.refresh()
-        assert core.marker is None
-        cluster.crash(node_id)
     cluster.cut = {frozenset((one, other)) for one in range(3) for other in (3, 4)}
     for node_id in range(3):
         cluster.start(node_id, FIVE, founds=not node_id)
@@ -263,3 +254,42 @@ def test_a_lost_cluster_gets_a_successor_although_its_founder_remembers_only_nod
         cluster.start(node_id, FIVE, founds=node_id not in (1, 2))
     cluster.run(cluster.all_ready)
     assert len(clusters(cluster)) == 1 and clusters(cluster) != old
+
+
+def test_nodes_that_left_a_successor_found_no_second_one() -> None:
+    """Node 2 has missed the successor, and still asks in the lost cluster."""
+    cluster = cluster_of(1, 1, 1)
+    lost = cluster.markers[2]
+    crash_all(cluster, range(3))
+    for node_id in range(3):
+        cluster.start(node_id, FIVE[:3])
+    cluster.run(cluster.all_ready)
+    successor = clusters(cluster)
+    cluster.crash(2)
+    cluster.markers[2] = lost
+    for node_id in (3, 4):
+        cluster.start(node_id, FIVE)
+        cluster.run(cluster.all_ready)
+    for node_id in (0, 1):
+        cluster.nodes[node_id].leave()
+        cluster.run(lambda node_id=node_id: node_id not in cluster.markers)
+        cluster.crash(node_id)
+    cluster.cut = {frozenset((one, other)) for one in range(3) for other in (3, 4)}
+    for node_id in range(3):
+        cluster.start(node_id, FIVE)
+    cluster.run(for_ms=5000)
+    assert phases(cluster) == {0: "waiting", 1: "waiting", 2: "asking", 3: "normal", 4: "normal"}
+    cluster.heal()
+    cluster.run(cluster.all_ready)
+    assert clusters(cluster) == successor
+
+
+def test_a_recovering_node_keeps_the_newer_list_that_it_left_with() -> None:
+    """It left without a quorum, with a list that is not committed."""
+    cluster = cluster_of(1, 1, 1)
+    cluster.crash(2)
+    cluster.left_markers[2] = cluster.markers.pop(2)._replace(term=1, log_index=5)
+    cluster.start(2, members(1, 1, 1))
+    cluster.run_exactly_until(lambda: phases(cluster)[2] == "normal")
+    assert 2 not in cluster.markers
+    cluster.run(lambda: 2 in cluster.markers)

@@ -1,4 +1,4 @@
-"""R7 and R8: nodes leave and join over failing links. No node crashes, so the cluster and its data must last."""
+"""R7 and R8: nodes leave and join over failing links. No member crashes, so the cluster and its data must last."""
 
 import random
 

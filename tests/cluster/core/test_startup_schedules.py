@@ -3,6 +3,13 @@
 import pytest
 from replicas import Cluster, members
 
+from exdbsql.cluster.core.ready import Marker
+
+
+def start_after_leaving(cluster, node_id, former):
+    cluster.left_markers[node_id] = Marker(1, tuple(one for one in members(1, 1, 1, 1) if one.node_id in former))
+    cluster.start(node_id, members(1, 1, 1))
+
 
 def start(cluster, node_id, size, callback):
     cluster.start(node_id, members(*[1] * size), callback)
@@ -57,7 +64,7 @@ def test_one_answer_of_three_does_not_suffice_under_a_majority_callback(leader_r
 def test_nodes_that_left_bootstrap_only_after_all_former_members_have_answered(former):
     cluster = Cluster()
     for node_id, ids in former.items():
-        cluster.start(node_id, members(1, 1, 1), founds_after=frozenset(ids))
+        start_after_leaving(cluster, node_id, ids)
     cluster.run(for_ms=5000)
     assert {replica.status().phase for replica in cluster.nodes.values()} == {"waiting"}
     assert "node 3" in cluster.nodes[1].status().waiting_for
@@ -70,6 +77,6 @@ def test_nodes_that_left_bootstrap_only_after_all_former_members_have_answered(f
 def test_a_node_that_left_does_not_block_the_bootstrap_of_others():
     cluster = Cluster()
     for node_id in range(3):
-        cluster.start(node_id, members(1, 1, 1), founds_after=frozenset({1, 2, 3} if node_id == 0 else ()))
+        start_after_leaving(cluster, node_id, {1, 2, 3} if node_id == 0 else ())
     cluster.run(cluster.all_ready)
     assert cluster.leader() != 0
