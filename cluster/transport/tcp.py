@@ -549,7 +549,7 @@ class TcpTransport:
             why = "it closed the connection immediately; it may have rejected this node's certificate"
             self._tell_why(peer, f"no TLS with node {peer.node_id} at {link.addr}: {why}")
         elif peer is not None and self._requires_secret and link.proof is not None and not link.proof.is_complete:
-            why = "closed the connection before it proved the cluster secret"
+            why = "closed the connection before it proved the cluster secret; it may be too busy to answer"
             self._tell_why(peer, f"node {peer.node_id} at {link.addr} {why}")
 
     # ---- the cluster secret ----
