@@ -31,7 +31,8 @@ def refuse_another_cluster(another: bool) -> None:
     if another:
         raise ClusterError(
             "the responding cluster is not the one that this node left: joining it would replace the local rows",
-            hint="This node may have the only copy of these rows. Save them before discarding them.",
+            hint="This node may have the only copy of these rows. "
+            "ALTER CLUSTER ATTACH DISCARD LOCAL CHANGES saves them to a file first.",
         )
 
 
@@ -165,14 +166,21 @@ class Attachment:
             self._machine.go_on()
         else:
 
-            def check() -> None:
-                left, now = self._left_cluster, runtime.replica.core.cluster
-                if cluster_id not in (0, now):
+            def is_another() -> bool:
+                return self._left_cluster not in (0, runtime.replica.core.cluster) or self._has_lost_commits
+
+            def check_cluster() -> None:
+                if cluster_id not in (0, now := runtime.replica.core.cluster):
                     raise ClusterError(f"cluster {now:016x} has answered instead of {cluster_id:016x}")
-                before_replacing(left not in (0, now) or self._has_lost_commits)
+                refuse_another_cluster(is_another() and not takes_another)
+
+            def replace_rows() -> None:
+                check_cluster()
+                before_replacing(is_another())
                 self._left_cluster, self._has_lost_commits = 0, False
 
-            self._machine.begin_anew(self._first_state, check)
+            runtime.check_cluster = check_cluster
+            self._machine.begin_anew(self._first_state, replace_rows)
         if runtime.params is former.params or runtime.params.window is None:
             runtime.window.bounds = former.window.bounds  # which may have been set meanwhile
         listener.enter(runtime)

@@ -18,7 +18,7 @@ from exdbsql.cluster.core import ready as core_ready
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.health_states import CATCHING_UP, HEALTHY
 from exdbsql.cluster.core.message_codec import from_wire
-from exdbsql.cluster.core.phases import HALTED
+from exdbsql.cluster.core.phases import HALTED, RECOVERING
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.features import HEALTH_REPORTS, MemberLevels
 from exdbsql.cluster.host.admission import PeerAdmission
@@ -116,6 +116,7 @@ class Runtime:
         failure: why the runtime ended by itself, or None.
         was_ready: it has been a synchronised member of a quorum.
         goes_on: it goes on with a former incarnation, which the others had not seen off.
+        check_cluster: raises an Error to refuse a cluster, before that lists this node and counts on its rank.
         left_cluster: the cluster that the node left in a former incarnation; 0 where it left none, or is in one
             again.
         ready_loop: what carries commits.
@@ -155,6 +156,7 @@ class Runtime:
         self.was_ready = False
         self.goes_on = resumed is not None
         self.left_cluster = 0
+        self.check_cluster: Callable[[], None] = lambda: None
         if resumed is None:
             config = replace(self._replica_config(marker_file.read(), debug), confinement=machine.confinement)
             left, is_durable = marker_file.read_left(), disk is not None
@@ -442,6 +444,12 @@ class Runtime:
         self.locks.follow()
         self.ready_loop.reads.look()
         status = self.replica.status()
+        if status.phase == RECOVERING:
+            try:
+                self.check_cluster()
+            except Error as error:
+                self.finish(error)
+                return
         if status.ready and (awaited := self._first_level.awaited(status)):
             status = replace(status, ready=False, waiting_for=awaited)
         if status.ready:

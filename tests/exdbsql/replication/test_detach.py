@@ -326,6 +326,8 @@ def test_rows_of_a_cluster_that_is_no_more_are_not_given_up_silently(tmp_path: P
         with pytest.raises(exdb.ClusterError, match="not the one that this node left"):
             a.attach()
         assert rows(a, "SELECT * FROM t") == [(1, "kept")]
+        assert [member.node_id for member in made.node(1).status().members] == [1]
+        made.connect(1).execute("CREATE TABLE has_quorum (id integer)")
         (saved,) = a.attach(on_local_changes="discard")
         assert "kept" in Path(saved).read_text()
         assert rows(a, "SELECT * FROM t") == []
