@@ -26,6 +26,10 @@ FREEZES_PER_THAW: Final = 4
 MOST_FREEZES: Final = 16
 PAUSE_PER_WORK: Final = 100
 POLL_S: Final = 0.25
+BURST: Final = 3
+"""With so many collections of the middle generation since the last poll, a statement is probably gathering rows. A full
+collection would visit them all, so it skips up to `MOST_SKIPS` polls."""
+MOST_SKIPS: Final = 20
 MANY_OBJECTS: Final = 10_000
 
 _NEVER: Final = 2**31 - 1
@@ -37,13 +41,19 @@ class Collector:
     def __init__(self) -> None:
         self._threshold = gc.get_threshold()[2]
         self._collect_at = self._thaw_at = 0.0
+        self._count = self._skips = 0
         self._freezes, self._was_slow, self._slow_s = 0, False, FIRST_SLOW_S
         self._freeze()
 
     def poll(self) -> float:
         """Collect after as many collections of the middle generation as Python would. Return the next pause."""
-        if gc.get_count()[2] > self._threshold and monotonic() >= self._collect_at:
-            self.collect()
+        before, self._count = self._count, gc.get_count()[2]
+        if self._count > self._threshold and monotonic() >= self._collect_at:
+            if self._count - before >= BURST and self._skips < MOST_SKIPS:
+                self._skips += 1
+            else:
+                self._skips = 0
+                self.collect()
         return POLL_S
 
     def collect(self, made_since: float = inf) -> None:

@@ -2,6 +2,12 @@
 
 import subprocess
 import sys
+from itertools import count
+from unittest.mock import Mock
+
+import pytest
+
+from exdbsql.schema.memory import collector
 
 SCRIPT = """
 import gc, time, weakref
@@ -68,3 +74,14 @@ assert gc.get_threshold() == before
 
 def test_old_and_frozen_cycles_are_freed():
     subprocess.run([sys.executable, "-c", SCRIPT], check=True, timeout=120)
+
+
+@pytest.mark.parametrize(("growth", "polls"), [(collector.BURST - 1, 2), (collector.BURST, collector.MOST_SKIPS + 1)])
+def test_a_burst_of_allocations_puts_off_a_collection_for_a_limited_time(monkeypatch, growth, polls):
+    counts = ((0, 0, one) for one in count(100, growth))
+    monkeypatch.setattr(collector, "gc", fake := Mock(get_threshold=lambda: (700, 10, 10), get_count=counts.__next__))
+    running = collector.Collector()
+    for _ in range(polls):
+        fake.collect.assert_not_called()
+        running.poll()
+    fake.collect.assert_called_once()
