@@ -52,12 +52,12 @@ class Collector:
             if self._count - before >= BURST and self._skips < MOST_SKIPS:
                 self._skips += 1
             else:
-                self._skips = 0
                 self.collect()
         return POLL_S
 
     def collect(self, made_since: float = inf) -> None:
         """Collect what is not frozen. Thaw first if that is due, or if something newer than `made_since` is frozen."""
+        self._count = self._skips = 0
         is_due = self._freezes >= (MOST_FREEZES if self._was_slow else FREEZES_PER_THAW)
         if made_since <= self._frozen_at or (is_due and monotonic() >= self._thaw_at):
             gc.unfreeze()

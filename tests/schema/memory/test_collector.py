@@ -2,7 +2,6 @@
 
 import subprocess
 import sys
-from itertools import count
 from unittest.mock import Mock
 
 import pytest
@@ -76,12 +75,16 @@ def test_old_and_frozen_cycles_are_freed():
     subprocess.run([sys.executable, "-c", SCRIPT], check=True, timeout=120)
 
 
-@pytest.mark.parametrize(("growth", "polls"), [(collector.BURST - 1, 2), (collector.BURST, collector.MOST_SKIPS + 1)])
+@pytest.mark.parametrize(("growth", "polls"), [(1, 11), (11, collector.MOST_SKIPS + 1)])
 def test_a_burst_of_allocations_puts_off_a_collection_for_a_limited_time(monkeypatch, growth, polls):
-    counts = ((0, 0, one) for one in count(100, growth))
-    monkeypatch.setattr(collector, "gc", fake := Mock(get_threshold=lambda: (700, 10, 10), get_count=counts.__next__))
-    running = collector.Collector()
-    for _ in range(polls):
-        fake.collect.assert_not_called()
+    middle = []
+    fake = Mock(get_threshold=lambda: (700, 10, 10), get_count=lambda: (0, 0, sum(middle)), collect=middle.clear)
+    monkeypatch.setattr(collector, "gc", fake)
+    monkeypatch.setattr(collector, "PAUSE_PER_WORK", 0)
+    running, collected_at = collector.Collector(), []
+    for poll in range(1, 2 * polls + 1):
+        middle.append(growth)
         running.poll()
-    fake.collect.assert_called_once()
+        if not middle:
+            collected_at.append(poll)
+    assert collected_at == [polls, 2 * polls]
