@@ -3,7 +3,8 @@
 A node that is in no cluster (phase `waiting`), or has a membership marker but no log (`asking`), polls all reachable
 nodes in numbered rounds. The answers decide:
 
-1. If a node is in a cluster or has its marker, this node enters that cluster in phase `asking` (recovery.py).
+1. If a node is in a cluster or has its marker, this node enters that cluster in phase `asking` (recovery.py). A
+   marker alone does not suffice if this node has left a possible successor of that cluster.
 2. If no node has a marker or state, all known nodes have had time to answer, and the nodes with this node's member list
    are a quorum of it, the ranked node with the lowest id among them founds a cluster. It proposes a cluster id. A node
    that agrees writes a marker and votes only in that cluster. With a quorum of agreements, the founder starts an

@@ -51,12 +51,11 @@ class Attachment:
         self._has_lost_commits = False  # this node has commits that its cluster has lost
         listener.join_anew = self._join_anew
 
-    def begin_anew(self, before_replacing: Callable[[bool], None] = lambda another: None) -> None:
-        """Mark the local rows as belonging to no log.
+    def begin_anew(self, runtime: Runtime, before_replacing: Callable[[bool], None]) -> None:
+        """Mark the local rows as belonging to no log, before a runtime joins a cluster.
 
         They are kept until a log replaces them. For `before_replacing`, see ``ClusterNode.attach``.
         """
-        runtime = self._listener.runtime
         self._machine.begin_anew(
             self._first_state,
             lambda: before_replacing(runtime.left_cluster not in (0, runtime.replica.core.cluster)),
@@ -68,7 +67,7 @@ class Attachment:
         It has heard of that from its own log, and joins like a new one.
         """
         runtime = self._runtimes.begin(self._listener.note_change, founds=False)
-        self.begin_anew()
+        self.begin_anew(runtime, refuse_another_cluster)
         return runtime
 
     def detach(self, timeout_s: float) -> None:
@@ -165,6 +164,8 @@ class Attachment:
                 )
             self._machine.go_on()
         else:
+            if runtime.replica.config.durable:  # Its rows are those of the cluster that it left before a restart.
+                self._left_cluster = self._left_cluster or runtime.left_cluster
 
             def is_another() -> bool:
                 return self._left_cluster not in (0, runtime.replica.core.cluster) or self._has_lost_commits

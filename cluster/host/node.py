@@ -187,7 +187,7 @@ class ClusterNode:
 
         They are kept until the cluster replaces them. For `before_replacing`, see :meth:`attach`.
         """
-        self._attachment.begin_anew(before_replacing)
+        self._attachment.begin_anew(self._runtime, before_replacing)
 
     def await_repair(self, index: int, error: Error) -> None:
         """Before `listen()`, require a snapshot at or after `index` (R20). Raises `error` if no member can send one."""
@@ -628,8 +628,8 @@ class ClusterNode:
             timeout: seconds to wait for a leader. Receiving the rows has no time limit.
             before_replacing: called in the listener's thread just before the state that this node holds gives way to
                 the cluster's, with whether that is another cluster than the one it left. An Error that it raises is
-                raised by this call, and the node is detached as before. By default another cluster is refused.
-            takes_another: it does not refuse another one, so this node may found one with others that wait.
+                raised by this call, and the node is detached as before.
+            takes_another: accept another cluster, or found one with others that wait. Otherwise it is refused.
             cluster_id: join only this cluster, and give up a membership of any other.
             wait: cancels this call, but not the joining.
 

@@ -116,7 +116,7 @@ class Runtime:
         failure: why the runtime ended by itself, or None.
         was_ready: it has been a synchronised member of a quorum.
         goes_on: it goes on with a former incarnation, which the others had not seen off.
-        check_cluster: raises an Error to refuse a cluster, before that lists this node and counts on its rank.
+        check_cluster: raises an Error to refuse the cluster before it lists this node.
         left_cluster: the cluster that the node left in a former incarnation; 0 where it left none, or is in one
             again.
         ready_loop: what carries commits.
