@@ -217,8 +217,9 @@ class Bootstrap:
     def _may_follow(self, hello: Hello) -> bool:
         """Whether this node may follow an asking node: not if the cluster that it left may be a live successor."""
         c, left = self.core, self.core.config.left_marker
-        is_ruled_out = left is None or c.has_marker or left.cluster in (hello.cluster, *hello.lineage)
-        return is_ruled_out or not self._silent_former_members()
+        if left is None or c.has_marker:  # It has left no cluster, or has been listed in one since.
+            return True
+        return left.cluster in (hello.cluster, *hello.lineage) or not self._silent_former_members()
 
     def _ask_in(self, hello: Hello) -> None:
         """This node belongs to those who ask in that cluster from now on."""
