@@ -143,6 +143,8 @@ def test_without_quorum_each_waiting_commit_is_told(tmp_path: Path) -> None:
             with pytest.raises((exdb.NoQuorumError, exdb.CommitOutcomeUnknownError)):
                 await asyncio.wait_for(con.commit(), 30)
             assert con.transaction_state == "idle"
+            # A commit can be refused before the node renews the status that statements consult.
+            await asyncio.to_thread(eventually, lambda: not made.node(0).status().has_quorum)
             with pytest.raises(exdb.NoQuorumError):
                 await con.execute("INSERT INTO t VALUES (?, 'b')", (3,))
             await con.rollback()
