@@ -20,19 +20,19 @@ On a cluster node, the image contains only LOCAL and DISTRIBUTED rows.
 """
 
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping
-from itertools import chain, islice
+from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.durability.gathering import Gathering
 from exdbsql.engine.durability.table_reader import row_chunks, rows_per_chunk
-from exdbsql.engine.mvcc.base.derived_rows import sized_batches
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, dots_in
 from exdbsql.engine.mvcc.dots.dot_moves import open_dots, saved_dots, space_of_dots
 from exdbsql.engine.mvcc.places import open_saved, saved_rows
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.dictionary import new_dictionary
+from exdbsql.engine.txn.exported_rows import exported_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import key_from_wire
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
@@ -133,18 +133,10 @@ def _chunks(
 
 
 def _all_rows(transaction: Transaction, stores: Iterable[StoredTable], by_column: bool) -> Iterator[tuple[bytes, int]]:
-    """Tables on disk come last, after the transaction has ended, so that commits keep no versions meanwhile."""
-    pinned = []
-    for store in stores:
-        has_columns = by_column and suits_columns(store.count(), len(store.definition.columns))
-        max_rows = min(ROWS, rows_per_chunk(store.definition, has_columns))
-        if store.is_on_disk:
-            batches = sized_batches(store.rows_at(transaction.snapshot), max_rows)
-            pinned.append(row_chunks(store, batches, BYTES, has_columns))
-        else:
-            yield from row_chunks(store, store.export(transaction.snapshot, max_rows), BYTES, has_columns)
-    transaction.end()
-    yield from chain.from_iterable(pinned)
+    has_columns = {one: by_column and suits_columns(one.count(), len(one.definition.columns)) for one in stores}
+    batch_rows = {one: min(ROWS, rows_per_chunk(one.definition, has_columns[one])) for one in has_columns}
+    for store, batches in exported_rows(transaction, batch_rows):
+        yield from row_chunks(store, batches, BYTES, has_columns[store])
 
 
 def load(database: "Database", chunks: Iterable[bytes], may_lack: Callable[[int], bool] = lambda rows: False) -> None:

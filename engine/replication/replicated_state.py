@@ -20,11 +20,11 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.engine.mvcc.base.derived_rows import sized_batches
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.certification import Remembered
 from exdbsql.engine.txn.claims import Claim
+from exdbsql.engine.txn.exported_rows import exported_rows
 from exdbsql.engine.txn.history_summary import HistorySummary
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.dictionary_wire import dictionary_to_wire
@@ -97,9 +97,17 @@ def _chunks(
         yield pack(["head", FORMAT, transaction.position, dictionary_to_wire(dictionary)])
         sent = 0
         live = [store for store in tables if store.kind is TableKind.REPLICATED]
-        for store, rows in _frozen_rows(transaction, [one for one in live if one.definition.id not in without]):
-            sent += len(rows)
-            yield from table_chunks(store, rows, max_rows, max_bytes, by_column)
+        has_columns = {
+            one: by_column and suits_columns(min(one.count(), max_rows), len(one.definition.columns))
+            for one in live
+            if one.definition.id not in without
+        }
+        for store, batches in exported_rows(transaction, dict.fromkeys(has_columns, max_rows)):
+            for keys, rows in batches:
+                sent += len(rows)
+                row_ids = None if store.key_of is not None else keys
+                if rows:
+                    yield from _row_chunks(store.definition.id, row_ids, rows, max_bytes, has_columns[store])
         yield from (pack([kind, content]) for kind, content in sequences.items() if content)
         for entries in _memory_batches(memory, {id(store.touched) for store in live}, KEYS_PER_ROW * max_rows):
             yield from _memory_chunks(entries, max_bytes)
@@ -107,34 +115,6 @@ def _chunks(
         yield pack(["end", sent])
     finally:
         transaction.end()
-
-
-def _frozen_rows(
-    transaction: Transaction, stores: list[StoredTable]
-) -> Iterator[tuple[StoredTable, Mapping[Key, Row]]]:
-    """Yield the rows of each table, and end the transaction early, because each commit keeps versions for it.
-
-    Tables in memory are copied one at a time. Tables on disk are pinned, and come last.
-    """
-    pinned = {store: store.rows_at(transaction.snapshot) for store in stores if store.is_on_disk}
-    copied = [store for store in stores if store not in pinned]
-    for store in copied:
-        rows = store.rows_at(transaction.snapshot)
-        if store is copied[-1]:
-            transaction.end()
-        yield store, rows
-    transaction.end()
-    yield from pinned.items()
-
-
-def table_chunks(
-    store: StoredTable, rows: Mapping[Key, Row], max_rows: int, max_bytes: int, by_column: bool = False
-) -> Iterator[bytes]:
-    """These rows of a table, which nobody changes meanwhile, as chunks within the bounds; 0 bytes: any size."""
-    by_column = by_column and suits_columns(min(len(rows), max_rows), len(store.definition.columns))
-    for keys, values in sized_batches(rows, max_rows):
-        row_ids = None if store.key_of is not None else keys
-        yield from _row_chunks(store.definition.id, row_ids, values, max_bytes, by_column)
 
 
 def _row_chunks(

@@ -8,6 +8,8 @@ import pytest
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.durability.replay import Replay
+from exdbsql.engine.mvcc.memory import table_scans
+from exdbsql.engine.mvcc.memory.rows import MemoryRows
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet
 from exdbsql.schema.errors import ConflictError, ProtocolError
@@ -78,7 +80,18 @@ def test_a_chunk_has_few_entries_of_certification(source: Database, monkeypatch:
     assert len(entries) > 1 and memory() == [[one] for one in entries]
 
 
-def test_later_commits_do_not_disturb_it(source: Database, make_database: Make) -> None:
+def test_no_table_is_copied_in_one_step(source, make_database, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(MemoryRows, "rows_at", lambda *_: pytest.fail("a table was copied"))
+        chunks = list(source.export_replicated())
+    target = make_database(DDL)
+    target.import_replicated(chunks)
+    assert all_rows(target) == all_rows(source)
+
+
+@pytest.mark.parametrize("listed_rows", [0, table_scans.LISTED_ROWS])
+def test_later_commits_do_not_disturb_it(source, make_database, monkeypatch, listed_rows):
+    monkeypatch.setattr(table_scans, "LISTED_ROWS", listed_rows)
     before = all_rows(source)
     chunks = source.export_replicated(max_rows=5)
     received = [next(chunks), next(chunks)]
