@@ -36,6 +36,11 @@ def refuse_another_cluster(another: bool) -> None:
         )
 
 
+def _has_left_another(runtime: Runtime) -> bool:
+    """Whether the membership file says that the node has left a cluster other than the one that answers."""
+    return runtime.left_cluster not in (0, runtime.replica.core.cluster)
+
+
 class Attachment:
     """Implements detach and attach. Callable from any thread except the listener."""
 
@@ -56,10 +61,7 @@ class Attachment:
 
         They are kept until a log replaces them. For `before_replacing`, see ``ClusterNode.attach``.
         """
-        self._machine.begin_anew(
-            self._first_state,
-            lambda: before_replacing(runtime.left_cluster not in (0, runtime.replica.core.cluster)),
-        )
+        self._machine.begin_anew(self._first_state, lambda: before_replacing(_has_left_another(runtime)))
 
     def _join_anew(self) -> Runtime:
         """The node was taken off the list while it was down.
@@ -67,6 +69,7 @@ class Attachment:
         It has heard of that from its own log, and joins like a new one.
         """
         runtime = self._runtimes.begin(self._listener.note_change, founds=False)
+        runtime.check_cluster = lambda: refuse_another_cluster(_has_left_another(runtime))
         self.begin_anew(runtime, refuse_another_cluster)
         return runtime
 
@@ -82,8 +85,6 @@ class Attachment:
 
     def _leave(self, timeout_s: float) -> None:
         runtime = self._listener.runtime
-        if runtime.was_ready:
-            self._left_cluster = runtime.status.cluster
         runtime.departure.leave(timeout_s if runtime.replica.has_quorum() else 0.0)
 
     def attach(
@@ -144,6 +145,8 @@ class Attachment:
         listener, former = self._listener, self._listener.runtime
         if not listener.is_detached:
             raise ClusterError(f"node {former.node_id} is attached already")
+        if former.was_ready:
+            self._left_cluster = former.status.cluster
         # An incarnation that was refused before it replaced anything may have made this node a member already; there is nothing
         # to go on from then, and whoever wants the rows here saved has to be asked again.
         goes_on = not former.departure.seen_off and former.replica.can_come_back and self._machine.holds_its_log
@@ -164,7 +167,7 @@ class Attachment:
                 )
             self._machine.go_on()
         else:
-            if runtime.replica.config.durable:  # Its rows are those of the cluster that it left before a restart.
+            if runtime.replica.config.durable:  # A durable node keeps the rows of its former cluster across a restart.
                 self._left_cluster = self._left_cluster or runtime.left_cluster
 
             def is_another() -> bool:

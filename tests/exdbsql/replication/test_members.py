@@ -2,6 +2,7 @@
 
 import shutil
 import threading
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -94,9 +95,9 @@ def test_a_new_node_at_the_address_of_a_dead_member_stays_connected(
         assert lost == [2]
 
 
-def test_a_node_that_was_taken_off_while_it_was_silent_says_so_and_how_it_comes_back(
-    tmp_path: Path, caplog: pytest.LogCaptureFixture
-) -> None:
+@contextmanager
+def removed_while_silent(tmp_path):
+    """Yield nodes 0 and 1, and node 2, which has learned of its removal."""
     goes_on = threading.Event()
     with nodes(tmp_path, (1, 1, 1, 0), start=False) as made:
         made.common = {"nwparams": {"connectInterval": 20, "keepAliveTime": 100, "keepAliveProbes": 5}}
@@ -104,6 +105,7 @@ def test_a_node_that_was_taken_off_while_it_was_silent_says_so_and_how_it_comes_
         for node_id in (0, 1, 3):
             made.start(node_id)
         made.ready()
+        made.connect(2).execute("INSERT INTO t VALUES (7, 'kept')")
         try:
             made.crash(3)
             con = made.connect(0)
@@ -113,6 +115,26 @@ def test_a_node_that_was_taken_off_while_it_was_silent_says_so_and_how_it_comes_
             goes_on.set()
         other = made.connect(2)
         eventually(lambda: dict(other.execute("SHOW CLUSTER").fetchall())["state"] == "detached")
+        yield made, other
+
+
+def test_a_removed_node_keeps_its_rows_from_another_cluster(tmp_path):
+    with removed_while_silent(tmp_path) as (made, other):
+        for node_id in (0, 1):
+            made.crash(node_id)
+            shutil.rmtree(tmp_path / str(node_id))
+        for node_id in (0, 1):
+            made.start(node_id, nodes=[exdb.ClusterNodeParams(address) for address in made.addresses[:2]])
+        made.ready(0, 1)
+        with pytest.raises(exdb.ClusterError, match="not the one that this node left"):
+            other.attach()
+        assert other.execute("SELECT * FROM t").fetchall() == [(7, "kept")]
+        (saved,) = other.attach(on_local_changes="discard")
+        assert "kept" in Path(saved).read_text()
+
+
+def test_a_node_that_was_taken_off_while_it_was_silent_says_so_and_how_it_comes_back(tmp_path, caplog):
+    with removed_while_silent(tmp_path) as (_, other):
         facts = dict(other.execute("SHOW CLUSTER").fetchall())
         assert facts["can write to replicated tables"] == "no"
         assert "ALTER CLUSTER ATTACH" in facts["why"]
