@@ -217,7 +217,7 @@ class Bootstrap:
     def _may_follow(self, hello: Hello) -> bool:
         """Whether this node may follow an asking node: not if the cluster that it left may be a live successor."""
         c, left = self.core, self.core.config.left_marker
-        if left is None or c.has_marker:  # It has left no cluster, or has been listed in one since.
+        if left is None or c.has_marker:  # This node has left no cluster, or has been listed in one since.
             return True
         return left.cluster in (hello.cluster, *hello.lineage) or not self._silent_former_members()
 

@@ -81,8 +81,8 @@ class Deduplicator:
         self._nodes: dict[int, _Incarnations] = {}
         self._outcomes: dict[tuple[int, ...], bool] = {}
         self._order: deque[tuple[int, int, int, bool]] = deque()
-        """The outcomes, oldest first: a dictionary is slow to find its first key after many deletions. They have their
-        stored form, because commits wait while a checkpoint copies them."""
+        """The outcomes as a checkpoint stores them, so that it copies them quickly. The oldest comes first. This is a
+        deque because a dict is slow to find its first key after many deletions."""
 
     # ---- incarnations ----
 

@@ -28,7 +28,7 @@ PAUSE_PER_WORK: Final = 100
 POLL_S: Final = 0.25
 BURST: Final = 3
 """With so many collections of the middle generation since the last poll, a statement is probably gathering rows. A full
-collection would visit them all, so it skips up to `MOST_SKIPS` polls."""
+collection would visit them all, so the collector postpones it for up to `MOST_SKIPS` polls."""
 MOST_SKIPS: Final = 20
 MANY_OBJECTS: Final = 10_000
 
