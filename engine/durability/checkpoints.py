@@ -60,6 +60,9 @@ _LONGEST_PAUSE_S: Final = 0.25
 """After a call that exceeded `_BRIEF_S`, brief calls pause for its duration, up to this limit. Otherwise a commit in
 a cluster would wait for several long calls."""
 
+_LEAST_RECORD: Final = 1024
+"""A record counts as at least so many bytes of a call. A small one can stand for a batch of rows that were skipped."""
+
 _FEW_RESIDENT: Final = 16 * BRIEF
 """With fewer bytes of tables in memory, one brief call may make a checkpoint valid before the commit returns."""
 
@@ -358,7 +361,7 @@ class Checkpoints:
         (file, records), done = self._rest, 0
         for record in records:
             file.write(record)
-            done += len(record)
+            done += max(len(record), _LEAST_RECORD)
             self._covered_end += len(record) // SHARE
             if done >= size or is_enough(done):
                 return

@@ -103,11 +103,10 @@ def _chunks(
             if one.definition.id not in without
         }
         for store, batches in exported_rows(transaction, dict.fromkeys(has_columns, max_rows)):
-            for keys, rows in batches:
+            for keys, rows in batches:  # An empty one is sent too. Skipping many would be one long step.
                 sent += len(rows)
                 row_ids = None if store.key_of is not None else keys
-                if rows:
-                    yield from _row_chunks(store.definition.id, row_ids, rows, max_bytes, has_columns[store])
+                yield from _row_chunks(store.definition.id, row_ids, rows, max_bytes, has_columns[store])
         yield from (pack([kind, content]) for kind, content in sequences.items() if content)
         for entries in _memory_batches(memory, {id(store.touched) for store in live}, KEYS_PER_ROW * max_rows):
             yield from _memory_chunks(entries, max_bytes)
@@ -120,9 +119,9 @@ def _chunks(
 def _row_chunks(
     table_id: int, keys: list[Key] | None, rows: list[Row], max_bytes: int, by_column: bool
 ) -> Iterator[bytes]:
-    content = (BY_COLUMN, pack_batches(keys, rows)) if by_column else (keys, rows)
+    content = (BY_COLUMN, pack_batches(keys, rows)) if by_column and rows else (keys, rows)
     chunk = pack(["rows", table_id, *content])
-    if not max_bytes or len(chunk) <= max_bytes or len(rows) == 1:
+    if not max_bytes or len(chunk) <= max_bytes or len(rows) <= 1:
         yield chunk
         return
     count = max(min(len(rows) * max_bytes // len(chunk), (len(rows) + 1) // 2), 1)  # Halving would repack a large row.

@@ -16,10 +16,18 @@ from exdbsql.cluster.host import runtime
 runtime.ReplicaConfig = partial(runtime.ReplicaConfig, compact_entries=2)
 {released.CLI}
 """
+EMPTY_BATCHES = """
+from exdbsql.engine.replication import replicated_state
+def with_empty_batches(*arguments, real=replicated_state.exported_rows):
+    for store, batches in real(*arguments):
+        yield store, (one for batch in batches for one in (([], []), batch, ([], [])))
+replicated_state.exported_rows = with_empty_batches
+"""
+"""Commits during a transfer can cause them."""
 
 
 def command(cluster, node):
-    current = [sys.executable, "-P", "-c", SHORT_LOG]
+    current = [sys.executable, "-P", "-c", EMPTY_BATCHES + SHORT_LOG]
     program = current if node in cluster.upgraded else released.python(SHORT_LOG, cluster.commit)
     return [*program, "serve", "--until-eof", "-c", str(cluster.folder / f"node{node}.toml")]
 

@@ -152,7 +152,10 @@ class Storage(Shortcuts, Protocol):
         """
 
     def export(self, snapshot: int, size: int) -> Iterator[tuple[list[Key], list[Row]]]:
-        """Yield the keys and rows in batches of at most `size`. Each step is short, whatever commits run meanwhile."""
+        """Yield the keys and rows in batches of at most `size`. Concurrent commits can leave a batch empty.
+
+        Each step is short, except that a table in memory may list its keys once.
+        """
 
     def changed_since(self, key: Key, snapshot: int) -> bool:
         """Whether a commit after a snapshot has changed a key."""

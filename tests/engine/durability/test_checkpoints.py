@@ -29,6 +29,15 @@ def test_a_brief_step_ends_after_its_cpu_time(tmp_path, monkeypatch, is_brief, r
         assert file.write.call_count == 1 + written
 
 
+def test_a_step_writes_few_small_records(tmp_path, monkeypatch):
+    file, records = Mock(), (b"empty batch" for _ in range(10_000))
+    monkeypatch.setattr(checkpoints, "Ticker", Mock(Ticker))
+    with closing(Storage.open(tmp_path / "db")) as storage:
+        storage._checkpoints.begin(lambda: (file, b"head", records))
+        storage._checkpoints.advance(least_bytes=checkpoints.QUIET_BYTES)
+        assert file.write.call_count == 1 + 128
+
+
 @pytest.mark.rocksdb
 @pytest.mark.parametrize("is_member", [True, False])
 def test_a_member_leaves_the_records_to_later_steps(tmp_path, monkeypatch, is_member):

@@ -14,6 +14,7 @@ from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet
 from exdbsql.schema.errors import ConflictError, ProtocolError
 from exdbsql.schema.types.codec import pack, unpack
+from exdbsql.schema.types.column_decoding import unpack_chunk
 from logged_ddl import apply_ddl
 from tests.row_writes import writing
 
@@ -107,6 +108,22 @@ def test_later_commits_do_not_disturb_it(source, make_database, monkeypatch, lis
     apply_ddl(target, 30, "drop table pairs")
     assert all_rows(target) == all_rows(source)
     assert not source.tables["t"].storage._chains
+
+
+@pytest.mark.parametrize("by_column", [False, True])
+@pytest.mark.parametrize("sorted_changes", [0, table_scans.SORTED_CHANGES])
+def test_later_inserts_are_skipped_in_many_steps(source, make_database, monkeypatch, by_column, sorted_changes):
+    monkeypatch.setattr(table_scans, "LISTED_ROWS", 0)
+    monkeypatch.setattr(table_scans, "SORTED_CHANGES", sorted_changes)
+    entry(source, 10, {n: (n, n, "before") for n in range(100, 2000)})
+    before, chunks = all_rows(source), source.export_replicated(max_rows=500, by_column=by_column)
+    received = [next(chunks), next(chunks)]
+    entry(source, 11, {n: (n, n, "later") for n in range(2000, 12_000)})
+    received += chunks
+    assert sum(unpack_chunk(chunk)[0] == "rows" for chunk in received) > 12_000 // 500
+    target = make_database(DDL)
+    target.import_replicated(received)
+    assert all_rows(target) == before
 
 
 def test_the_joined_node_reaches_the_same_verdicts(source: Database, make_database: Make) -> None:
