@@ -64,10 +64,7 @@ class Attachment:
         self._machine.begin_anew(self._first_state, lambda: before_replacing(_has_left_another(runtime)))
 
     def _join_anew(self) -> Runtime:
-        """The node was taken off the list while it was down.
-
-        It has heard of that from its own log, and joins like a new one.
-        """
+        """Join as a new member, because the log says that the node was removed while it was down."""
         runtime = self._runtimes.begin(self._listener.note_change, founds=False)
         runtime.check_cluster = lambda: refuse_another_cluster(_has_left_another(runtime))
         self.begin_anew(runtime, refuse_another_cluster)
@@ -147,13 +144,12 @@ class Attachment:
             raise ClusterError(f"node {former.node_id} is attached already")
         if former.was_ready:
             self._left_cluster = former.status.cluster
-        # An incarnation that was refused before it replaced anything may have made this node a member already; there is nothing
-        # to go on from then, and whoever wants the rows here saved has to be asked again.
+        # A refused attach cannot be resumed, even if it has made this node a member: its log has not replaced the rows.
         goes_on = not former.departure.seen_off and former.replica.can_come_back and self._machine.holds_its_log
         founds = takes_another or (False if self._left_cluster else None)  # a new one would be refused once it is there
         self._has_lost_commits |= former.status.phase == HALTED and former.status.divergence is None
         if cluster_id not in (0, former.status.cluster):
-            self._left_cluster, goes_on = former.status.cluster or self._left_cluster or former.left_cluster, False
+            self._left_cluster, goes_on = self._left_cluster or former.status.cluster or former.left_cluster, False
             self._runtimes.abandon_cluster()
         if cluster_id or former.status.divergence is not None:
             founds = False  # an empty cluster is no repair

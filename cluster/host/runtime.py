@@ -116,9 +116,8 @@ class Runtime:
         failure: why the runtime ended by itself, or None.
         was_ready: it has been a synchronised member of a quorum.
         goes_on: it goes on with a former incarnation, which the others had not seen off.
-        check_cluster: raises an Error to refuse the cluster before it lists this node.
-        left_cluster: the cluster that the node left in a former incarnation; 0 where it left none, or is in one
-            again.
+        check_cluster: raises an Error to refuse the cluster, before it lists this node or enters the membership file.
+        left_cluster: the cluster that the node had left when this runtime began, or 0.
         ready_loop: what carries commits.
         proposals: what this node has proposed, and who waits for it.
         levels: the feature levels that the nodes support.

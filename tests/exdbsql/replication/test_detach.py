@@ -334,20 +334,25 @@ def test_rows_of_a_cluster_that_is_no_more_are_not_given_up_silently(tmp_path: P
         assert rows(a, "SELECT * FROM t") == []
 
 
-def test_a_durable_node_remembers_after_a_restart_which_cluster_it_left(tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_listed", [True, False])
+def test_a_durable_node_remembers_after_a_restart_which_cluster_it_left(tmp_path, is_listed):
     with nodes(tmp_path, is_disk=True) as made:
         made.connect(0).execute("INSERT INTO t VALUES (1, 'kept')")
         made.connect(0).detach()
         for node_id in (0, 1):
             made.crash(node_id)
         shutil.rmtree(tmp_path / "1")
-        made.start(1, nodes=[exdb.ClusterNodeParams(address, rank) for rank, address in enumerate(made.addresses)])
+        addresses = [made.addresses[0] if is_listed else "", made.addresses[1]]
+        made.start(1, nodes=[exdb.ClusterNodeParams(address, rank) for rank, address in enumerate(addresses)])
         made.ready(1)
-        made.start(0, mode_mask=exdb.START_DETACHED)
-        con = made.connect(0)
-        with pytest.raises(exdb.ClusterError, match="not the one that this node left"):
-            con.attach()
-        assert rows(con, "SELECT * FROM t") == [(1, "kept")]
+        for is_restart in (False, True):
+            if is_restart:
+                made.crash(0)
+            made.start(0, mode_mask=exdb.START_DETACHED)
+            con = made.connect(0)
+            with pytest.raises(exdb.ClusterError, match="not the one that this node left"):
+                con.attach()
+            assert rows(con, "SELECT * FROM t") == [(1, "kept")]
         (saved,) = con.attach(on_local_changes="discard")
         assert "kept" in Path(saved).read_text()
 
