@@ -37,7 +37,7 @@ def row_chunks(
 ) -> Iterator[tuple[bytes, int]]:
     """Yield the "rows" chunks of an image, each with its number of rows."""
     for keys, rows in batches:
-        if rows:
+        if rows:  # The verification of a backup refuses an empty chunk.
             yield from _packed(store.definition.id, keys if store.primary is None else None, rows, max_bytes, by_column)
 
 

@@ -4,7 +4,7 @@ A snapshot contains the dictionary with its ids, the replicated rows, the log po
 The history lets the new node certify like the others at once (R2). The chunks have a bounded size::
 
     ["head", format, position, dictionary]
-    ["rows", table id, keys or None if rows tell them, rows]      any number
+    ["rows", table id, keys or None if rows tell them, rows]      any number; the rows can be empty
     ["rows", table id, BY_COLUMN, batches]                           the same by column, from feature level 2 on
     ["memory", [[position, origin node, table id, keys], ...]]       any number, in order of positions
     ["sequences", [[id, next value], ...]]
@@ -103,7 +103,7 @@ def _chunks(
             if one.definition.id not in without
         }
         for store, batches in exported_rows(transaction, dict.fromkeys(has_columns, max_rows)):
-            for keys, rows in batches:  # An empty one is sent too. Skipping many would be one long step.
+            for keys, rows in batches:  # Empty batches are sent too, because skipping many would make one long step.
                 sent += len(rows)
                 row_ids = None if store.key_of is not None else keys
                 yield from _row_chunks(store.definition.id, row_ids, rows, max_bytes, has_columns[store])

@@ -23,7 +23,7 @@ def with_empty_batches(*arguments, real=replicated_state.exported_rows):
         yield store, (one for batch in batches for one in (([], []), batch, ([], [])))
 replicated_state.exported_rows = with_empty_batches
 """
-"""Commits during a transfer can cause them."""
+"""Commits during a transfer can leave batches empty."""
 
 
 def command(cluster, node):

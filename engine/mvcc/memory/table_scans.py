@@ -64,10 +64,11 @@ def _by_index(snapshot: int, store: MemoryRows, index: Index, size: int) -> Iter
     """Like `Storage.read_range`, but it resolves versions by batch and not by row."""
     removed, sorted_keys = RemovedEntries(), 0
     after: Bound = None
+    left = 2 * len(store._rows)  # Steady inserts at the end of the index could prolong the scan for ever.
     while True:
         keys = index._sorted_part.batch(after, None, False, size, copy=True)
         if store.table.changed_at > snapshot:
-            if store.table.changed_at == AFTER_ALL or len(store._chains) > sorted_keys + SORTED_CHANGES:
+            if store.table.changed_at == AFTER_ALL or len(store._chains) > sorted_keys + SORTED_CHANGES or left < 0:
                 yield from _by_key_list(snapshot, store, size, after)
                 return
             sorted_keys = len(store._chains)
@@ -77,7 +78,7 @@ def _by_index(snapshot: int, store: MemoryRows, index: Index, size: int) -> Iter
         if not keys:
             return
         yield _visible(snapshot, store, keys)
-        after = keys[-1], True
+        after, left = (keys[-1], True), left - size
 
 
 def _by_key_list(snapshot: int, store: MemoryRows, size: int, after: Bound = None) -> Iterator[_Batch]:

@@ -50,6 +50,21 @@ def test_commits_between_chunks(key, listed, changes, monkeypatch):
             assert (dict(found), len(found)) == (expected, len(expected))
 
 
+def test_steady_inserts_do_not_prolong_an_export_for_ever(monkeypatch):
+    monkeypatch.setattr(table_scans, "LISTED_ROWS", -1)
+    with exdbsql.connect() as con:
+        con.autocommit = True
+        con.execute("CREATE TABLE t (id serial PRIMARY KEY, v integer)")
+        con.execute(insert := "INSERT INTO t (v) SELECT generate_series(1, 20)")
+        transaction, found = con.session.engine.begin(read_only=True), []
+        for step, (keys, _) in enumerate(con.session.engine.table("t").export(transaction.snapshot, 10)):
+            found += keys
+            con.execute(insert)
+            assert step < 100
+        transaction.end()
+        assert found == list(range(1, 21))
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("key", ["", ", PRIMARY KEY (a)", ", PRIMARY KEY (b, a)"])
 def test_commits_in_another_thread(key, monkeypatch, request):
