@@ -61,7 +61,7 @@ _LONGEST_PAUSE_S: Final = 0.25
 a cluster would wait for several long calls."""
 
 _LEAST_RECORD: Final = 1024
-"""Each record counts as at least this many bytes towards `SHARE` and `BRIEF`, because an empty chunk also takes time."""
+"""A record counts as at least so many bytes towards `SHARE` and `BRIEF`, because an empty chunk also takes time."""
 
 _FEW_RESIDENT: Final = 16 * BRIEF
 """With fewer bytes of tables in memory, one brief call may make a checkpoint valid before the commit returns."""

@@ -4,7 +4,7 @@ A snapshot contains the dictionary with its ids, the replicated rows, the log po
 The history lets the new node certify like the others at once (R2). The chunks have a bounded size::
 
     ["head", format, position, dictionary]
-    ["rows", table id, keys or None if rows tell them, rows]      any number; the rows can be empty
+    ["rows", table id, keys or None if rows tell them, rows]      any number; a chunk may have no rows
     ["rows", table id, BY_COLUMN, batches]                           the same by column, from feature level 2 on
     ["memory", [[position, origin node, table id, keys], ...]]       any number, in order of positions
     ["sequences", [[id, next value], ...]]

@@ -64,7 +64,7 @@ def _by_index(snapshot: int, store: MemoryRows, index: Index, size: int) -> Iter
     """Like `Storage.read_range`, but it resolves versions by batch and not by row."""
     removed, sorted_keys = RemovedEntries(), 0
     after: Bound = None
-    left = 2 * len(store._rows)  # Steady inserts at the end of the index could prolong the scan for ever.
+    left = 2 * len(store._rows)  # After so many entries the keys are listed, or steady inserts could outrun the scan.
     while True:
         keys = index._sorted_part.batch(after, None, False, size, copy=True)
         if store.table.changed_at > snapshot:

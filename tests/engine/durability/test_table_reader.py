@@ -56,13 +56,14 @@ def test_steady_inserts_do_not_prolong_an_export_for_ever(monkeypatch):
         con.autocommit = True
         con.execute("CREATE TABLE t (id serial PRIMARY KEY, v integer)")
         con.execute(insert := "INSERT INTO t (v) SELECT generate_series(1, 20)")
+        con.execute("INSERT INTO t VALUES (9998), (9999)")
         transaction, found = con.session.engine.begin(read_only=True), []
         for step, (keys, _) in enumerate(con.session.engine.table("t").export(transaction.snapshot, 10)):
             found += keys
             con.execute(insert)
             assert step < 100
         transaction.end()
-        assert found == list(range(1, 21))
+        assert found == [*range(1, 21), 9998, 9999]
 
 
 @pytest.mark.slow
