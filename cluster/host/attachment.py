@@ -61,7 +61,13 @@ class Attachment:
 
         They are kept until a log replaces them. For `before_replacing`, see ``ClusterNode.attach``.
         """
-        self._machine.begin_anew(self._first_state, lambda: before_replacing(_has_left_another(runtime)))
+
+        def replace_rows() -> None:
+            before_replacing(another := _has_left_another(runtime))
+            if another:
+                runtime.left_cluster = 0
+
+        self._machine.begin_anew(self._first_state, replace_rows)
 
     def _join_anew(self) -> Runtime:
         """Join as a new member, because the log says that the node was removed while it was down."""
@@ -144,10 +150,11 @@ class Attachment:
             raise ClusterError(f"node {former.node_id} is attached already")
         if former.was_ready:
             self._left_cluster = former.status.cluster
-        # A refused attach cannot be resumed, even if it has made this node a member: its log has not replaced the rows.
+        # After a refused attach, the local rows do not belong to the replica's log, so the replica cannot resume.
         goes_on = not former.departure.seen_off and former.replica.can_come_back and self._machine.holds_its_log
         founds = takes_another or (False if self._left_cluster else None)  # a new one would be refused once it is there
         self._has_lost_commits |= former.status.phase == HALTED and former.status.divergence is None
+        refuse_another_cluster(self._has_lost_commits and not (goes_on or takes_another))  # before the log is erased
         if cluster_id not in (0, former.status.cluster):
             self._left_cluster, goes_on = self._left_cluster or former.status.cluster or former.left_cluster, False
             self._runtimes.abandon_cluster()
@@ -176,8 +183,9 @@ class Attachment:
 
             def replace_rows() -> None:
                 check_cluster()
-                before_replacing(is_another())
-                self._left_cluster, self._has_lost_commits = 0, False
+                before_replacing(another := is_another())
+                if another:
+                    self._left_cluster, self._has_lost_commits = 0, False
 
             runtime.check_cluster = check_cluster
             self._machine.begin_anew(self._first_state, replace_rows)

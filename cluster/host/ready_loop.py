@@ -67,7 +67,9 @@ class ReadyLoopOwner(Protocol):
     """The runtime that owns a Ready loop."""
 
     apply_wait: ApplyWait
-    check_cluster: Callable[[], None]
+
+    def before_marker(self) -> None:
+        """Prepare for a write of the membership file, or raise an Error to prevent it."""
 
     def finish(self, failure: Error | None = None) -> None:
         """Stop the runtime soon."""
@@ -257,7 +259,7 @@ class ReadyLoop:
     def _carry_out(self, ready: core_ready.Ready) -> None:
         """One Ready, in the order of its fields."""
         if ready.marker is not None:
-            self._owner.check_cluster()  # The file must keep the former cluster if the node refuses this one.
+            self._owner.before_marker()
             self._change_marker(partial(self._marker_file.write, ready.marker))
         if self._disk is not None:
             if ready.save is not None:

@@ -116,8 +116,9 @@ class Runtime:
         failure: why the runtime ended by itself, or None.
         was_ready: it has been a synchronised member of a quorum.
         goes_on: it goes on with a former incarnation, which the others had not seen off.
-        check_cluster: raises an Error to refuse the cluster, before it lists this node or enters the membership file.
-        left_cluster: the cluster that the node had left when this runtime began, or 0.
+        check_cluster: raises an Error to refuse the cluster before the node asks to join it.
+        left_cluster: the cluster that the node had left when this runtime began. It is 0 if there is none, or once
+            its rows are saved.
         ready_loop: what carries commits.
         proposals: what this node has proposed, and who waits for it.
         levels: the feature levels that the nodes support.
@@ -439,11 +440,16 @@ class Runtime:
         for event in events:
             self._take_event(event)
 
+    def before_marker(self) -> None:
+        """Refuse another cluster or save the local rows, because a restart forgets the former cluster after the write."""
+        if not self._machine.holds_its_log:
+            self._machine.strand.offload(self._machine.before_replacing, is_long=True)
+
     def _refresh(self) -> None:
         self.locks.follow()
         self.ready_loop.reads.look()
         status = self.replica.status()
-        if status.phase == RECOVERING:
+        if status.phase == RECOVERING and not self._machine.holds_its_log:
             try:
                 self.check_cluster()
             except Error as error:

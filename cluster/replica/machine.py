@@ -34,7 +34,7 @@ class CountedMachine:
         self._node_id = node_id
         self._machine = machine
         self._first_state: Sequence[bytes] | None = None
-        self._before_replacing: Callable[[], None] = lambda: None
+        self.before_replacing: Callable[[], None] = lambda: None
         self._synchronised = synchronised
         self._first_command = first_command
         self.use_level = machine.use_level
@@ -51,10 +51,10 @@ class CountedMachine:
 
         Args:
             first_state: a snapshot of what a log from its beginning is applied to.
-            before_replacing: called once, just before the state goes; an Error that it raises keeps the state.
+            before_replacing: called just before the state goes, and maybe earlier too. Its Error keeps the state.
         """
         self._first_state = first_state
-        self._before_replacing = before_replacing
+        self.before_replacing = before_replacing
 
     def go_on(self) -> None:
         """Expect the log that this state machine already follows."""
@@ -91,7 +91,7 @@ class CountedMachine:
     def restore(self, chunks: Iterator[bytes]) -> None:
         """Replace the state by a snapshot's."""
         if self._first_state is not None:
-            self._before_replacing()
+            self.before_replacing()
         self._machine.restore(chunks)
         self._first_state = None
 
@@ -112,6 +112,6 @@ class CountedMachine:
 
     def _begin(self) -> None:
         assert self._first_state is not None
-        self._before_replacing()
+        self.before_replacing()
         self._machine.restore(iter(self._first_state))
         self._first_state = None

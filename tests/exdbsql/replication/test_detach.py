@@ -12,6 +12,7 @@ import pytest
 
 import exdbsql as exdb
 from exdbsql.client.remote_session import connect_remote
+from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.common.address import Address
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.dictionary import Dictionary
@@ -355,6 +356,32 @@ def test_a_durable_node_remembers_after_a_restart_which_cluster_it_left(tmp_path
             assert rows(con, "SELECT * FROM t") == [(1, "kept")]
         (saved,) = con.attach(on_local_changes="discard")
         assert "kept" in Path(saved).read_text()
+
+
+@pytest.mark.parametrize("by_attach", [True, False])
+def test_rows_are_saved_before_the_membership_file_names_another_cluster(tmp_path, monkeypatch, by_attach):
+    def write(self, marker, real=MembershipFile.write, **options):
+        if self.path.parent == tmp_path / "0":
+            saved_at_writes.append(len(list(tmp_path.rglob("discarded-*.sql"))))
+        real(self, marker, **options)
+
+    with nodes(tmp_path, is_disk=True) as made:
+        made.connect(0).execute("INSERT INTO t VALUES (1, 'kept')")
+        made.connect(0).detach()
+        for node_id in (0, 1):
+            made.crash(node_id)
+        shutil.rmtree(tmp_path / "1")
+        made.start(1, nodes=[exdb.ClusterNodeParams(address, rank) for rank, address in enumerate(made.addresses)])
+        made.ready(1)
+        saved_at_writes = []
+        monkeypatch.setattr(MembershipFile, "write", write)
+        made.start(0, mode_mask=exdb.START_DETACHED if by_attach else 0)
+        if by_attach:
+            made.connect(0).attach(on_local_changes="discard")
+        made.ready(0)
+        assert set(saved_at_writes) == {1}
+        (saved,) = tmp_path.rglob("discarded-*.sql")
+        assert "kept" in saved.read_text()
 
 
 def test_another_cluster_is_refused_and_costs_nothing(tmp_path: Path) -> None:

@@ -500,6 +500,12 @@ def test_a_node_that_was_taken_off_the_list_while_it_was_down(tmp_path: Path) ->
             con.execute("INSERT INTO t VALUES (4, 'back')")
             assert con.execute("SELECT count(*) FROM t").fetchone() == (4,)
             assert con.execute("SELECT id FROM l ORDER BY id").fetchall() == [(200,), (201,)]
+            made.crash(0)
+            made.crash(2)
+            eventually(lambda: not made.node(1).status().has_quorum)
+            con.force_recovery()  # The new cluster has another id than the one that the node once left.
+            eventually(lambda: made.node(1).status().has_quorum and made.node(1).status().ready)
+            con.execute("INSERT INTO t VALUES (5, 'alone')")
 
 
 def test_a_node_hears_of_many_commits_and_of_its_removal_at_once(

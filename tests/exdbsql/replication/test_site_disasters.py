@@ -259,6 +259,9 @@ def test_a_site_outlasts_a_hub_that_starts_from_an_older_copy(chain):
     chain.collect(4)
     with pytest.raises(exdbsql.ClusterError, match="not the one that this node left"):
         chain.run(SITE, "ALTER CLUSTER ATTACH")
+    made.crash(SITE)
+    chain.start(SITE)
+    eventually(lambda: made.node(SITE).is_detached, "the refusal has left the log, so the site notices again")
     chain.join()
     assert "4711" in chain.saved()
     assert_works(chain, [1, 2, 3, 4])
