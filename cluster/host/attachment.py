@@ -53,7 +53,6 @@ class Attachment:
         self._runtimes = runtimes
         self._first_state = first_state
         self._left_cluster = 0
-        self._has_lost_commits = False  # this node has commits that its cluster has lost
         listener.join_anew = self._join_anew
 
     def begin_anew(self, runtime: Runtime, before_replacing: Callable[[bool], None]) -> None:
@@ -62,12 +61,12 @@ class Attachment:
         They are kept until a log replaces them. For `before_replacing`, see ``ClusterNode.attach``.
         """
 
-        def replace_rows() -> None:
+        def save_or_refuse() -> None:
             before_replacing(another := _has_left_another(runtime))
-            if another:
+            if another:  # Later calls must not save the rows again.
                 runtime.left_cluster = 0
 
-        self._machine.begin_anew(self._first_state, replace_rows)
+        self._machine.begin_anew(self._first_state, save_or_refuse)
 
     def _join_anew(self) -> Runtime:
         """Join as a new member, because the log says that the node was removed while it was down."""
@@ -120,6 +119,9 @@ class Attachment:
                 request.settle(None)
 
         self._listener.wait_heard("attach()", timeout)
+        status = self._listener.runtime.status
+        if self._listener.is_detached and status.phase == HALTED and status.divergence is None:
+            before_replacing(True)  # The cluster has lost commits. Only the log shows that, and attaching erases it.
         result = self._listener.call("attach()", attach, detached_too=True)
         if isinstance(result, Error):
             raise result
@@ -153,8 +155,6 @@ class Attachment:
         # After a refused attach, the local rows do not belong to the replica's log, so the replica cannot resume.
         goes_on = not former.departure.seen_off and former.replica.can_come_back and self._machine.holds_its_log
         founds = takes_another or (False if self._left_cluster else None)  # a new one would be refused once it is there
-        self._has_lost_commits |= former.status.phase == HALTED and former.status.divergence is None
-        refuse_another_cluster(self._has_lost_commits and not (goes_on or takes_another))  # before the log is erased
         if cluster_id not in (0, former.status.cluster):
             self._left_cluster, goes_on = self._left_cluster or former.status.cluster or former.left_cluster, False
             self._runtimes.abandon_cluster()
@@ -174,21 +174,21 @@ class Attachment:
                 self._left_cluster = self._left_cluster or runtime.left_cluster
 
             def is_another() -> bool:
-                return self._left_cluster not in (0, runtime.replica.core.cluster) or self._has_lost_commits
+                return self._left_cluster not in (0, runtime.replica.core.cluster)
 
             def check_cluster() -> None:
                 if cluster_id not in (0, now := runtime.replica.core.cluster):
                     raise ClusterError(f"cluster {now:016x} has answered instead of {cluster_id:016x}")
                 refuse_another_cluster(is_another() and not takes_another)
 
-            def replace_rows() -> None:
+            def save_or_refuse() -> None:
                 check_cluster()
                 before_replacing(another := is_another())
-                if another:
-                    self._left_cluster, self._has_lost_commits = 0, False
+                if another:  # Later calls must not save the rows again.
+                    self._left_cluster = 0
 
             runtime.check_cluster = check_cluster
-            self._machine.begin_anew(self._first_state, replace_rows)
+            self._machine.begin_anew(self._first_state, save_or_refuse)
         if runtime.params is former.params or runtime.params.window is None:
             runtime.window.bounds = former.window.bounds  # which may have been set meanwhile
         listener.enter(runtime)

@@ -626,9 +626,9 @@ class ClusterNode:
         Args:
             params: with what to join, by default as before; the node id stays.
             timeout: seconds to wait for a leader. Receiving the rows has no time limit.
-            before_replacing: called at least once before the cluster's state replaces that of this node. Its argument
-                is True once if that is another cluster than the one it left. An Error that it raises is raised by this
-                call, and the node is detached as before.
+            before_replacing: called before the local rows are replaced, possibly several times and in any thread. The
+                argument tells whether the rows must be saved, because the cluster is another one or has lost commits.
+                An Error that it raises is raised by this call, and the node is detached as before.
             takes_another: accept another cluster, or found one with others that wait. Otherwise it is refused.
             cluster_id: join only this cluster, and give up a membership of any other.
             wait: cancels this call, but not the joining.

@@ -17,6 +17,7 @@ class CountedMachine:
         committed: transactions of other nodes that were applied here.
         rolled_back: transactions of other nodes that were void.
         sequences: the state machine's sequences, if it has any.
+        before_replacing: see `begin_anew`.
     """
 
     def __init__(
@@ -51,7 +52,7 @@ class CountedMachine:
 
         Args:
             first_state: a snapshot of what a log from its beginning is applied to.
-            before_replacing: called just before the state goes, and maybe earlier too. Its Error keeps the state.
+            before_replacing: called before the state is replaced, possibly several times. An Error keeps the state.
         """
         self._first_state = first_state
         self.before_replacing = before_replacing

@@ -6,6 +6,7 @@ import pytest
 
 import exdbsql
 from exdbsql.cluster.transport.discover import ask_who_is_there
+from exdbsql.replication.node_storage import NodeStorage
 from waiting import eventually
 
 from ..real_nodes import free_addresses, nodes
@@ -239,7 +240,7 @@ def test_a_site_joins_after_a_forced_recovery(chain):
 
 
 @pytest.mark.slow
-def test_a_site_outlasts_a_hub_that_starts_from_an_older_copy(chain):
+def test_a_site_outlasts_a_hub_that_starts_from_an_older_copy(chain, monkeypatch):
     made = chain.made
     made.crash(HUB)
     shutil.copytree(made.folder / "0", made.folder / "copy")
@@ -262,8 +263,10 @@ def test_a_site_outlasts_a_hub_that_starts_from_an_older_copy(chain):
     made.crash(SITE)
     chain.start(SITE)
     eventually(lambda: made.node(SITE).is_detached, "the refusal has left the log, so the site notices again")
+    saved_at_erasure, erase = [], NodeStorage.erase
+    monkeypatch.setattr(NodeStorage, "erase", lambda self: (saved_at_erasure.append(chain.saved()), erase(self)))
     chain.join()
-    assert "4711" in chain.saved()
+    assert "4711" in saved_at_erasure[0]
     assert_works(chain, [1, 2, 3, 4])
 
 
