@@ -111,7 +111,9 @@ class Attachment:
             runtimes = self._runtimes
             before, runtimes.params = runtimes.params, params or runtimes.params
             try:
-                self._begin_incarnation(before_replacing, cluster_id, takes_another=takes_another)
+                refuse_another_cluster(self._has_lost_commits() and not is_saved)  # The node may just have halted.
+                save = (lambda another: None) if is_saved else before_replacing
+                self._begin_incarnation(save, cluster_id, takes_another=takes_another)
             except Error as error:
                 runtimes.params = before
                 request.settle(error)
@@ -119,12 +121,16 @@ class Attachment:
                 request.settle(None)
 
         self._listener.wait_heard("attach()", timeout)
-        status = self._listener.runtime.status
-        if self._listener.is_detached and status.phase == HALTED and status.divergence is None:
-            before_replacing(True)  # The cluster has lost commits. Only the log shows that, and attaching erases it.
+        if is_saved := self._has_lost_commits():
+            before_replacing(True)  # Save or refuse now. Attaching erases the log, so a restart would not see the loss.
         result = self._listener.call("attach()", attach, detached_too=True)
         if isinstance(result, Error):
             raise result
+
+    def _has_lost_commits(self) -> bool:
+        """Whether the node is detached because its cluster has lost commits that the node has."""
+        status = self._listener.runtime.status
+        return self._listener.is_detached and status.phase == HALTED and status.divergence is None
 
     def wait_joined(self, is_over: Callable[[], bool], timeout: float | None, wait: Wait) -> None:
         """Wait until `is_over`, or until the node has had no leader for `timeout` seconds.

@@ -118,8 +118,8 @@ class Runtime:
         goes_on: it goes on with a former incarnation, which the others had not seen off.
         check_cluster: raises an Error to refuse the cluster. It is called while the node recovers, until the local rows
             are replaced.
-        left_cluster: the cluster that the node had left when this runtime began, or 0. `Attachment.begin_anew` sets it to 0
-            once the rows are saved.
+        left_cluster: the cluster that the node had left when this runtime began, or 0. `Attachment.begin_anew` sets it
+            to 0 once the rows are saved.
         ready_loop: what carries commits.
         proposals: what this node has proposed, and who waits for it.
         levels: the feature levels that the nodes support.
@@ -442,7 +442,7 @@ class Runtime:
             self._take_event(event)
 
     def before_marker(self) -> None:
-        """Refuse another cluster or save the local rows. Once the file names it, a restart cannot detect the change."""
+        """Save the local rows or refuse another cluster. A restart cannot do so once the membership file names it."""
         if not self._machine.holds_its_log:
             self._machine.strand.offload(self._machine.before_replacing, is_long=True)
 
