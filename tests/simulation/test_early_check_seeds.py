@@ -137,7 +137,7 @@ class LateMachine(SteppingMachine):
     def wait(self, rng):
         for key, running in self._running.items():
             if running:
-                abandons = rng.random() < 0.05
+                abandons = rng.random() < 0.2
                 self.waits[abandons] += 1
                 if abandons and key in self.engine.rehearsals:
                     self.engine.rehearsals[key].close()
@@ -215,11 +215,14 @@ def late(monkeypatch):
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("count", [pytest.param(2, marks=pytest.mark.slow), pytest.param(50, marks=pytest.mark.soak)])
+@pytest.mark.parametrize(
+    "seeds", [pytest.param((1, 4, 11, 17), marks=pytest.mark.slow), pytest.param(range(50), marks=pytest.mark.soak)]
+)
 @pytest.mark.parametrize("overrides", [{}, {"_storage": lambda self: "memory"}], ids=["files", "memory"])
-def test_a_rehearsal_that_ends_after_its_entry_has_arrived_changes_no_outcome(late, count, overrides):
+def test_a_rehearsal_that_ends_after_its_entry_has_arrived_changes_no_outcome(late, seeds, overrides):
+    """In few seeds a rehearsal is late."""
     chosen = late(**overrides)
-    for seed in range(count):
+    for seed in seeds:
         run_seed(seed, disks=seed % 4 == 1, **chosen)
     assert chosen["machine"].waits.keys() == {False, True}
 
