@@ -73,6 +73,18 @@ def test_a_login_waits_for_the_roles(restarted, log_in, method):
         assert user.result(DEADLINE_S) == "ann"
 
 
+def test_a_node_that_lacks_a_database_sends_the_client_to_the_next_host(restarted):
+    restarted.connect(0).execute("CREATE DATABASE shop")
+    with serving(restarted.databases[1]) as behind, serving(restarted.databases[0]) as current:
+        ports = f"{behind.address.port},{current.address.port}"
+        with psycopg.connect(f"host=127.0.0.1,127.0.0.1 port={ports} user=exdb dbname=shop") as con:
+            assert con.info.port == current.address.port
+        for service, sqlstate in (behind, "57P03"), (current, "3D000"):
+            with pytest.raises(exdbsql.OperationalError) as caught:
+                exdbsql.connect(f"exdb://exdb@{service.address}/other")
+            assert caught.value.sqlstate == sqlstate
+
+
 def test_a_node_that_does_not_join_refuses_other_users(restarted):
     with serving(restarted.databases[1], timeout_s=2) as service:
         with pytest.raises(exdbsql.OperationalError, match=NO_ROLES) as caught:
