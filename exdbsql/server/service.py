@@ -251,7 +251,8 @@ class SqlService(Scheduler):
         """Open a session for a client that has logged in.
 
         Raises:
-            Error: the database does not exist (3D000), or the role may no longer log in (28000).
+            Error: the database does not exist (3D000) or may not have arrived (57P03), or the role may no longer
+                log in (28000).
         """
         session = self.database.open_session()
         try:
@@ -259,10 +260,21 @@ class SqlService(Scheduler):
             session.settings.set_defaults(self._settings)
             session.settings.report(**self._reported_settings())
             session.log_in(role, database)
-        except BaseException:
+        except BaseException as error:
             session.close()
+            if isinstance(error, Error) and error.sqlstate == states.INVALID_CATALOG_NAME and self._is_catching_up():
+                raise OperationalError(
+                    f'the node has not caught up with its cluster, and does not know the database "{database}"',
+                    sqlstate=states.CANNOT_CONNECT_NOW,
+                    retryable=True,
+                    hint="Try again, or connect to another node.",
+                ) from None
             raise
         return session
+
+    def _is_catching_up(self) -> bool:
+        replication = self.database.replication
+        return replication is not None and replication.holds_up_writes and not replication.has_diverged
 
     def _reported_settings(self) -> dict[str, str]:
         policy = self.authenticator.policy

@@ -18,18 +18,11 @@ _MAINTENANCE: Final = ("postgres", "template1")
 
 
 def chosen_database(owner: SessionOwner, name: str | None) -> str:
-    """The dictionary's name for the database that a client asks for. Raises OperationalError 3D000 or 57P03."""
+    """The dictionary's name for the database that a client asks for. Raises OperationalError 3D000."""
     if name is not None and name in owner.engine.dictionary.databases:
         return name
     if name in (None, owner.name, *_MAINTENANCE):
         return ""
-    if owner.replication is not None and owner.replication.holds_up_writes:
-        raise OperationalError(
-            f'the node has not caught up with its cluster, and does not know the database "{name}"',
-            sqlstate=states.CANNOT_CONNECT_NOW,
-            retryable=True,
-            hint="Try again, or connect to another node.",
-        )
     hint = f'The default database is "{owner.name}", and pg_database lists the others.'
     raise OperationalError(f'database "{name}" does not exist', sqlstate=states.INVALID_CATALOG_NAME, hint=hint)
 

@@ -5,8 +5,8 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from exdbsql.schema.errors import Error, InterfaceError
-from exdbsql.schema.sqlstate import INVALID_CATALOG_NAME
-from exdbsql.shell.connection.link import CannotConnectError, Link
+from exdbsql.schema.sqlstate import CANNOT_CONNECT_NOW, INVALID_CATALOG_NAME
+from exdbsql.shell.connection.link import CannotConnectError, Link, reason_of
 from exdbsql.shell.connection.targets import link_to_database, links_to_node
 
 
@@ -23,16 +23,16 @@ def open_link(current: Link, argument: str, link_to: Callable[[str], Link], *, r
             return _opened(link_to_database(current, quoted[1] if quoted else argument, read_only=read_only))
         except CannotConnectError as error:
             state = error.error.sqlstate if isinstance(error.error, Error) else "08"
-            if quoted or not state.startswith((INVALID_CATALOG_NAME, "08")):
+            if quoted or not state.startswith((INVALID_CATALOG_NAME, CANNOT_CONNECT_NOW, "08")):
                 raise
-            missing = error if state == INVALID_CATALOG_NAME else None
+            missing = None if state.startswith("08") else reason_of(error.error)
     if argument.isdecimal():
         return _open_node(current, int(argument), read_only)
     try:
         return _opened(link_to(argument))
     except CannotConnectError as error:
         if missing is not None:
-            error.args = (f'database "{argument}" does not exist; {error}',)
+            error.args = (f"{missing}; {error}",)
         raise
 
 
