@@ -442,7 +442,7 @@ class Runtime:
             self._take_event(event)
 
     def before_marker(self) -> None:
-        """Save the local rows or refuse another cluster. A restart cannot do so once the membership file names it."""
+        """Save the local rows or refuse another cluster, while the membership file still names the former one."""
         if not self._machine.holds_its_log:
             self._machine.strand.offload(self._machine.before_replacing, is_long=True)
 

@@ -199,7 +199,7 @@ def _forgotten(core: Core, without_memory: Sequence[Member], enough_ranks: bool)
     members = core.configuration.members
     sound = sum(m.rank for m in members if m.node_id in core.remembering())
     half = sum(m.rank for m in members) / 2
-    return f"recovering nodes do not count, which leaves {sound}, and an election needs {half:g}"
+    return f"recovering nodes do not count, which leaves a rank of {sound}, and an election needs {half:g}"
 
 
 def _named(members: Sequence[Member]) -> str:

@@ -220,7 +220,7 @@ def late(monkeypatch):
 )
 @pytest.mark.parametrize("overrides", [{}, {"_storage": lambda self: "memory"}], ids=["files", "memory"])
 def test_a_rehearsal_that_ends_after_its_entry_has_arrived_changes_no_outcome(late, seeds, overrides):
-    """In few seeds a rehearsal is late."""
+    """Few seeds have a late rehearsal, so the short run names them."""
     chosen = late(**overrides)
     for seed in seeds:
         run_seed(seed, disks=seed % 4 == 1, **chosen)

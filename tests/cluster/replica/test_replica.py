@@ -242,7 +242,7 @@ def test_recovering_nodes_are_no_quorum_without_half_that_remembers() -> None:
     for node_id in (other, forgetful):
         status = cluster.nodes[node_id].status()
         assert (status.has_quorum, status.without_memory, status.present_rank) == (False, frozenset(), 2)
-        assert status.forgotten == "recovering nodes do not count, which leaves 1, and an election needs 1.5"
+        assert status.forgotten == "recovering nodes do not count, which leaves a rank of 1, and an election needs 1.5"
 
 
 def test_who_elects_a_leader_soon_does_not_lose_its_quorum() -> None:
