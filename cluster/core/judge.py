@@ -33,6 +33,10 @@ SLOWER_MS: Final = 10
 SLOW_SHARE: Final = 12
 """A slower disk makes its node SLOW if each save takes this fraction of `stall_ms`."""
 
+CONFIRM_MS: Final = 1000
+"""A disk must stay slower for one more save and this long before its node is SLOW. Disks that recover together do not
+report it at the same time."""
+
 TRANSFER_MS: Final = 2000
 """The interval between a sick leader's attempts to hand over. It takes no proposals during an attempt."""
 
@@ -50,7 +54,8 @@ class Judge:
         self._commits: deque[int] = deque(maxlen=2 * core.config.stall_ms // SAMPLE_MS + 1)
         self._sample_at = self._transfer_at_ms = 0
         self._returning: set[int] = set()
-        self._slower: set[int] = set()
+        self._slower: dict[int, int] = {}
+        """The nodes with a slower disk, and since when in the host's time."""
         self._probation_ends: dict[int, int] = {}
         """In the host's time, because the core's clock nearly stands still on a slow disk."""
         self._unlocked_at: dict[int, int] = {}
@@ -63,6 +68,7 @@ class Judge:
             self._commits.clear()
             self._unlocked_at.clear()
             self._returning.clear()
+            self._slower.clear()
             self._probation_ends = dict.fromkeys(c.health.judgements, c.clock_ms + PROBATION_MS)
             self._judge()
 
@@ -142,14 +148,16 @@ class Judge:
         c = self.core
         times = {i: (m.fastest_save_ms, m.latest_save_ms) for i, m in c.health.reports.items() if i in states}
         times[c.id] = c.health.saves.fastest_ms, c.health.saves.latest_ms
-        self._slower.clear()
+        before, self._slower = self._slower, {}
         for node_id, (fastest_ms, _) in times.items():
             if fastest_ms < SLOWER_MS:
                 continue
             faster = {i for i, (_, ms) in times.items() if SLOWER_FACTOR * ms < fastest_ms and states[i] in KEEPING_UP}
             if c.rule.is_quorum(c.configuration, faster):
-                self._slower.add(node_id)
-                if SLOW_SHARE * fastest_ms >= c.config.stall_ms and states[node_id] not in (STALLED, DAMAGED):
+                since_ms = self._slower[node_id] = before.get(node_id, c.clock_ms)
+                is_sure = c.clock_ms >= since_ms + fastest_ms + CONFIRM_MS or c.health.is_excluded(node_id)
+                is_slow = is_sure and SLOW_SHARE * fastest_ms >= c.config.stall_ms
+                if is_slow and states[node_id] not in (STALLED, DAMAGED):
                     states[node_id] = SLOW
 
     def _is_barred(self, node_id: int, state: str) -> bool:

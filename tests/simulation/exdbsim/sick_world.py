@@ -136,6 +136,8 @@ class SickWorld(TimedWorld):
             self.say(f"FAULT {self.shape}, {who}: {what}; node {self.leader().id} leads")
             if what == "hiccups":
                 self.hiccups()
+            elif what == "slow spells":
+                self.slow_spells()
             elif what == "large row":
                 self.freeze_in_turn({"has_large_commit": True}, rest_ms=1000)
             elif what == "slow checkpoints":
@@ -277,6 +279,15 @@ class SickWorld(TimedWorld):
             self.observe([], 0, 0, elections=0, duration_ms=self.rng.randrange(2000))
             host.condition = Condition()
             self.observe([], 0, 0, elections=0, duration_ms=1000)
+
+    def slow_spells(self):
+        """All disks are slow for a while and recover together, like shared storage. No node may be blamed for that."""
+        self.spared = set(self.hosts)
+        for _ in range(4):
+            for sync_ms, duration_ms in (self.rng.randrange(260, 700), 6000), (2, 3000):
+                for host in self.hosts.values():
+                    host.condition.sync_ms = sync_ms  # a new condition would end the running saves
+                self.run_until(self.now + duration_ms + self.rng.randrange(500))
 
     def freeze_in_turn(self, sickness, rest_ms):
         """One node after another falls silent for longer than the usual timeouts."""
