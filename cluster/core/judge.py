@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.cluster.core.health_states import CATCHING_UP, DAMAGED, HEALTHY, KEEPING_UP, SLOW, STALLED, STATES
-from exdbsql.cluster.core.messages import Judgement
+from exdbsql.cluster.core.messages import HealthReport, Judgement
 
 if TYPE_CHECKING:
     from exdbsql.cluster.core.raft import Core
@@ -33,9 +33,8 @@ SLOWER_MS: Final = 10
 SLOW_SHARE: Final = 12
 """A slower disk makes its node SLOW if each save takes this fraction of `stall_ms`."""
 
-CONFIRM_MS: Final = 1000
-"""A disk must stay slower for one more save and this long before its node is SLOW. Disks that recover together do not
-report it at the same time."""
+SUSPICION_MS: Final = 1000
+"""A suspicion of a slow disk outlasts so long a gap, which a single slow save on another node can cause."""
 
 TRANSFER_MS: Final = 2000
 """The interval between a sick leader's attempts to hand over. It takes no proposals during an attempt."""
@@ -54,8 +53,9 @@ class Judge:
         self._commits: deque[int] = deque(maxlen=2 * core.config.stall_ms // SAMPLE_MS + 1)
         self._sample_at = self._transfer_at_ms = 0
         self._returning: set[int] = set()
-        self._slower: dict[int, int] = {}
-        """The nodes with a slower disk, and since when in the host's time."""
+        self._slower: set[int] = set()
+        self._suspicions: dict[int, tuple[int, HealthReport | None, int]] = {}
+        """For each suspected follower: the log's end at first, its report when it had saved more, and when it ends."""
         self._probation_ends: dict[int, int] = {}
         """In the host's time, because the core's clock nearly stands still on a slow disk."""
         self._unlocked_at: dict[int, int] = {}
@@ -68,7 +68,7 @@ class Judge:
             self._commits.clear()
             self._unlocked_at.clear()
             self._returning.clear()
-            self._slower.clear()
+            self._suspicions.clear()
             self._probation_ends = dict.fromkeys(c.health.judgements, c.clock_ms + PROBATION_MS)
             self._judge()
 
@@ -148,17 +148,32 @@ class Judge:
         c = self.core
         times = {i: (m.fastest_save_ms, m.latest_save_ms) for i, m in c.health.reports.items() if i in states}
         times[c.id] = c.health.saves.fastest_ms, c.health.saves.latest_ms
-        before, self._slower = self._slower, {}
+        self._slower.clear()
         for node_id, (fastest_ms, _) in times.items():
             if fastest_ms < SLOWER_MS:
                 continue
             faster = {i for i, (_, ms) in times.items() if SLOWER_FACTOR * ms < fastest_ms and states[i] in KEEPING_UP}
             if c.rule.is_quorum(c.configuration, faster):
-                since_ms = self._slower[node_id] = before.get(node_id, c.clock_ms)
-                is_sure = c.clock_ms >= since_ms + fastest_ms + CONFIRM_MS or c.health.is_excluded(node_id)
-                is_slow = is_sure and SLOW_SHARE * fastest_ms >= c.config.stall_ms
+                self._slower.add(node_id)
+                is_slow = SLOW_SHARE * fastest_ms >= c.config.stall_ms and self._suspect(node_id)
                 if is_slow and states[node_id] not in (STALLED, DAMAGED):
                     states[node_id] = SLOW
+
+    def _suspect(self, node_id: int) -> bool:
+        """Note that a disk seems slow. Return whether a report after the save of a newer entry has confirmed that.
+
+        When all disks recover together, one node's last report or last save can still be slow.
+        """
+        c = self.core
+        if node_id == c.id or c.health.is_excluded(node_id):  # Neither node can lose locks by this judgement.
+            return True
+        index, report, ends_ms = self._suspicions.get(node_id, (0, None, -1))
+        if c.clock_ms > ends_ms:
+            index, report = c.log.last_index, None
+        if report is None and c.leading.progress[node_id].match > index:
+            report = c.health.reports[node_id]
+        self._suspicions[node_id] = index, report, c.clock_ms + SUSPICION_MS
+        return report not in (None, c.health.reports[node_id])
 
     def _is_barred(self, node_id: int, state: str) -> bool:
         """Whether a follower is sick or on probation."""

@@ -442,7 +442,10 @@ class Runtime:
             self._take_event(event)
 
     def before_marker(self) -> None:
-        """Save the local rows or refuse another cluster, while the membership file still names the former one."""
+        """Save the local rows, or refuse another cluster.
+
+        Once the membership file names that cluster, a restarted node cannot tell that its rows came from elsewhere.
+        """
         if not self._machine.holds_its_log:
             self._machine.strand.offload(self._machine.before_replacing, is_long=True)
 

@@ -26,7 +26,7 @@ BROKEN = {
     "lag is ignored": ("judge.Judge._commit_of_age", returns(0), "three/follower/slow bulk", "too long"),
     "disks are not compared": ("judge.SLOWER_MS", 10**6, "three/leader/slow disk", "still leads|too long"),
     "absolute slowness": ("judge.SLOWER_FACTOR", 0, "three/all/slow disk", "needless|too long"),
-    "no time to recover together": ("judge.CONFIRM_MS", -(10**6), "three/all/slow spells", "needless exclusion"),
+    "no time to recover together": ("judge.Judge._suspect", returns(True), "three/all/slow spells", "needless"),
     "fixed election timeouts": (
         "elections.Elections.patience_ms",
         returns(0),
