@@ -34,7 +34,7 @@ SLOW_SHARE: Final = 12
 """A slower disk makes its node SLOW if each save takes this fraction of `stall_ms`."""
 
 SUSPICION_MS: Final = 1000
-"""A suspicion of a slow disk outlasts so long a gap, which a single slow save on another node can cause."""
+"""A suspicion ends once the disk has not seemed slow for this long. One slow save on another node hides it briefly."""
 
 TRANSFER_MS: Final = 2000
 """The interval between a sick leader's attempts to hand over. It takes no proposals during an attempt."""
@@ -55,7 +55,8 @@ class Judge:
         self._returning: set[int] = set()
         self._slower: set[int] = set()
         self._suspicions: dict[int, tuple[int, HealthReport | None, int]] = {}
-        """For each suspected follower: the log's end at first, its report when it had saved more, and when it ends."""
+        """For each follower: the last index when the suspicion began, the report in force when the follower
+        acknowledged a newer entry, and the host's time at which the suspicion ends."""
         self._probation_ends: dict[int, int] = {}
         """In the host's time, because the core's clock nearly stands still on a slow disk."""
         self._unlocked_at: dict[int, int] = {}
@@ -162,10 +163,13 @@ class Judge:
     def _suspect(self, node_id: int) -> bool:
         """Note that a disk seems slow. Return whether a report after the save of a newer entry has confirmed that.
 
-        When all disks recover together, one node's last report or last save can still be slow.
+        When all disks recover together, one node's last report or last save can still be slow. The leader and an
+        excluded node need no confirmation.
         """
         c = self.core
-        if node_id == c.id or c.health.is_excluded(node_id):  # Neither node can lose locks by this judgement.
+        if node_id == c.id or c.health.is_excluded(
+            node_id
+        ):  # The leader keeps its locks, and an excluded node has none.
             return True
         index, report, ends_ms = self._suspicions.get(node_id, (0, None, -1))
         if c.clock_ms > ends_ms:
