@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.cluster.core.health_states import CATCHING_UP, DAMAGED, HEALTHY, KEEPING_UP, SLOW, STALLED, STATES
-from exdbsql.cluster.core.messages import HealthReport, Judgement
+from exdbsql.cluster.core.messages import Judgement
 
 if TYPE_CHECKING:
     from exdbsql.cluster.core.raft import Core
@@ -35,6 +35,8 @@ SLOW_SHARE: Final = 12
 
 SUSPICION_MS: Final = 1000
 """A suspicion ends once the disk has not seemed slow for this long. One slow save on another node hides it briefly."""
+LAG_MS: Final = 200
+"""A follower that lacks a commit of this age confirms the suspicion."""
 
 TRANSFER_MS: Final = 2000
 """The interval between a sick leader's attempts to hand over. It takes no proposals during an attempt."""
@@ -54,9 +56,8 @@ class Judge:
         self._sample_at = self._transfer_at_ms = 0
         self._returning: set[int] = set()
         self._slower: set[int] = set()
-        self._suspicions: dict[int, tuple[int, HealthReport | None, int]] = {}
-        """For each follower: the last index when the suspicion began, the report in force when the follower
-        acknowledged a newer entry, and the host's time at which the suspicion ends."""
+        self._suspicions: dict[int, tuple[int, int]] = {}
+        """The host's times at which a follower's disk first and last seemed slow."""
         self._probation_ends: dict[int, int] = {}
         """In the host's time, because the core's clock nearly stands still on a slow disk."""
         self._unlocked_at: dict[int, int] = {}
@@ -156,28 +157,24 @@ class Judge:
             faster = {i for i, (_, ms) in times.items() if SLOWER_FACTOR * ms < fastest_ms and states[i] in KEEPING_UP}
             if c.rule.is_quorum(c.configuration, faster):
                 self._slower.add(node_id)
-                is_slow = SLOW_SHARE * fastest_ms >= c.config.stall_ms and self._suspect(node_id)
+                is_slow = SLOW_SHARE * fastest_ms >= c.config.stall_ms and self._suspect(node_id, fastest_ms)
                 if is_slow and states[node_id] not in (STALLED, DAMAGED):
                     states[node_id] = SLOW
 
-    def _suspect(self, node_id: int) -> bool:
-        """Note that a disk seems slow. Return whether a report after the save of a newer entry has confirmed that.
+    def _suspect(self, node_id: int, save_ms: int) -> bool:
+        """Note that a disk seems slow. Return whether its node still lags after the time to finish its running save.
 
-        When all disks recover together, one node's last report or last save can still be slow. The leader and an
-        excluded node need no confirmation.
+        When all disks recover together, one node's last report or its running save can still be slow.
         """
         c = self.core
-        if node_id == c.id or c.health.is_excluded(
-            node_id
-        ):  # The leader keeps its locks, and an excluded node has none.
+        if node_id == c.id or c.health.is_excluded(node_id):  # Such a node loses no locks, so it needs no confirmation.
             return True
-        index, report, ends_ms = self._suspicions.get(node_id, (0, None, -1))
-        if c.clock_ms > ends_ms:
-            index, report = c.log.last_index, None
-        if report is None and c.leading.progress[node_id].match > index:
-            report = c.health.reports[node_id]
-        self._suspicions[node_id] = index, report, c.clock_ms + SUSPICION_MS
-        return report not in (None, c.health.reports[node_id])
+        since_ms, seen_ms = self._suspicions.get(node_id, (c.clock_ms, c.clock_ms))
+        if c.clock_ms > seen_ms + SUSPICION_MS:
+            since_ms = c.clock_ms
+        self._suspicions[node_id] = since_ms, c.clock_ms
+        is_behind = c.leading.progress[node_id].match < self._commit_of_age(LAG_MS)
+        return is_behind and c.clock_ms >= since_ms + save_ms + LAG_MS
 
     def _is_barred(self, node_id: int, state: str) -> bool:
         """Whether a follower is sick or on probation."""

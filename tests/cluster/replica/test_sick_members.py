@@ -1,6 +1,9 @@
 """What the replicas do about a member that is lost, slow, full or damaged (R19, R20)."""
 
-from exdbsql.cluster.core.health_states import FULL, SLOW
+import pytest
+
+from exdbsql.cluster.core.entries import Append
+from exdbsql.cluster.core.health_states import FULL, HEALTHY, SLOW
 
 from ..replicas import cluster_of
 
@@ -27,18 +30,20 @@ def test_a_sick_follower_that_the_quorum_needs_is_neither_excluded_nor_lost():
     assert health.lost() == excluded
 
 
-def test_a_follower_is_slow_only_if_it_also_saves_a_newer_entry_slowly():
+@pytest.mark.parametrize("lags", [False, True])
+def test_a_follower_with_slow_saves_is_excluded_only_if_it_lags(lags):
     cluster, leader, (sick, other) = reporting_cluster()
     core, health = cluster.nodes[sick].core, cluster.nodes[leader].core.health
     for _ in range(4):
         core.health.saves.add(core.clock_ms, 1000, 0)
-    cluster.run(for_ms=3000)
-    assert not health.judgements
+    if lags:
+        step = cluster.nodes[sick].step
+        cluster.nodes[sick].step = lambda sender, message: isinstance(message, Append) or step(sender, message)
     cluster.nodes[leader].submit(b"newer")
-    for save_ms in (500, 0, 500, 0):  # Single slow saves of a healthy node do not end the suspicion.
+    for save_ms in (0, 500, 0, 500, 0, 0):  # Single slow saves of a healthy node do not end the suspicion.
         cluster.nodes[other].core.health.saves.latest_ms = save_ms
         cluster.run(for_ms=400)
-    assert health.state_of(sick) == SLOW
+    assert health.state_of(sick) == (SLOW if lags else HEALTHY)
 
 
 def test_a_blocked_leader_hands_over_even_to_a_sick_follower():
