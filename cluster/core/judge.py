@@ -34,9 +34,9 @@ SLOW_SHARE: Final = 12
 """A slower disk makes its node SLOW if each save takes this fraction of `stall_ms`."""
 
 SUSPICION_MS: Final = 1000
-"""A suspicion ends once the disk has not seemed slow for this long. One slow save on another node hides it briefly."""
+"""A suspicion ends once the disk has not seemed slow for this long. A single slow save elsewhere causes such a gap."""
 LAG_MS: Final = 200
-"""A follower that lacks a commit of this age confirms the suspicion."""
+"""A suspected follower is SLOW if it lacks a commit of this age, once its running save and this time have passed."""
 
 TRANSFER_MS: Final = 2000
 """The interval between a sick leader's attempts to hand over. It takes no proposals during an attempt."""
@@ -164,10 +164,11 @@ class Judge:
     def _suspect(self, node_id: int, save_ms: int) -> bool:
         """Note that a disk seems slow. Return whether its node still lags after the time to finish its running save.
 
-        When all disks recover together, one node's last report or its running save can still be slow.
+        When all disks recover together, one node's last report or its running save can still be slow. The leader and
+        an excluded node need no such confirmation.
         """
         c = self.core
-        if node_id == c.id or c.health.is_excluded(node_id):  # Such a node loses no locks, so it needs no confirmation.
+        if node_id == c.id or c.health.is_excluded(node_id):  # The leader keeps its locks, and an excluded node has none.
             return True
         since_ms, seen_ms = self._suspicions.get(node_id, (c.clock_ms, c.clock_ms))
         if c.clock_ms > seen_ms + SUSPICION_MS:
