@@ -168,7 +168,7 @@ class Judge:
         an excluded node need no such confirmation.
         """
         c = self.core
-        if node_id == c.id or c.health.is_excluded(node_id):  # The leader keeps its locks, and an excluded node has none.
+        if node_id == c.id or c.health.is_excluded(node_id):  # A leader keeps its locks. An excluded node has none.
             return True
         since_ms, seen_ms = self._suspicions.get(node_id, (c.clock_ms, c.clock_ms))
         if c.clock_ms > seen_ms + SUSPICION_MS:
