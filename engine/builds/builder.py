@@ -97,6 +97,11 @@ class Builds:
         self.progress: tuple[str, int, int] | None = None
         self.elapsed_s = self.site_waits_s = 0.0
 
+    @property
+    def is_own(self) -> bool:
+        """Whether a rehearsal belongs to a transaction of this node."""
+        return bool(self.key)
+
     def find(self, recipe: object, fresh: Build) -> _Kept | None:
         """Return a usable build of a recipe that can stand for `fresh`, or None. Its source must not change meanwhile."""
         for kept in self.kept:

@@ -241,9 +241,9 @@ def rehearsed_entry(
 
 
 def _rehearse_now(engine: Engine, resolved: ResolvedDdl | None, rows: WriteSet, builds: Builds) -> None:
-    if resolved is not None:
-        builds.on_close.append(partial(engine.rehearsals.pop, resolved.rehearsal, None))
-        engine.rehearsals[resolved.rehearsal] = builds
+    key = secrets.token_bytes(8) if resolved is None else resolved.rehearsal  # Without DDL, it only shows progress.
+    builds.on_close.append(partial(engine.rehearsals.pop, key, None))
+    engine.rehearsals[key] = builds
     rehearsal = Rehearsal(builds, engine.commit_lock, pacing=Pacing(engine))
     try:
         rehearse(engine, resolved, {table.table_id: table.rows for table in rows.tables}, rehearsal, rows)

@@ -62,13 +62,13 @@ def _draw(reports: Iterator[list[Any]]) -> None:
 
 
 def _poll(link: Link, query: str, pid: int | None, ended: threading.Event) -> Iterator[list[Any]]:
-    """Yield phase, rows done and total. Without a `pid`, follow the newest operation."""
+    """Yield phase, rows done and total. Without a `pid`, follow the newest one of any session."""
     if ended.wait(POLL_S):  # most statements need no second connection
         return
     with closing(second_link(link)) as second:
         while True:
             rows = second.execute(query).rows
             if not ended.is_set():
-                yield from [list(row[-3:]) for row in rows if pid in (None, row[0])][-1:]
+                yield from [list(row[-3:]) for row in rows if row[0] is not None and pid in (None, row[0])][-1:]
             if ended.wait(POLL_S):
                 return

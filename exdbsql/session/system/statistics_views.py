@@ -8,6 +8,7 @@ from decimal import Decimal
 from time import time
 from typing import Final
 
+from exdbsql.engine.builds.builder import Builds
 from exdbsql.engine.log.counters import LogCounters
 from exdbsql.engine.mvcc.tables.row_counts import RowCounts
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -61,14 +62,19 @@ class StatisticsViews:
         return quarantine_rows(self._database.engine, self._session.path.database, self._user)
 
     def ddl_progress(self) -> Rows:
-        """``exdb_ddl_progress()``: the running DDL of the sessions whose statements the user may see."""
-        access = self._database.engine.dictionary.access
+        """``exdb_ddl_progress()``: the work for other nodes' commits, and of the sessions that the user may see."""
+        engine = self._database.engine
+        access, running = engine.dictionary.access, list[tuple[int | None, Builds | None]]()
+        if access.has_role(self._user, "pg_read_all_stats"):
+            running += [(None, builds) for builds in engine.rehearsals.copy().values() if not builds.is_own]
         for other in self._database.sessions():
             transaction = other.coordination.defining
-            progress = transaction and transaction.builds and transaction.builds.progress
-            if progress and access.has_role(self._user, other.login_name, "pg_read_all_stats"):
+            if transaction and access.has_role(self._user, other.login_name, "pg_read_all_stats"):
+                running.append((other.pid, transaction.builds))
+        for pid, builds in running:
+            if progress := builds and builds.progress:
                 phase, done, total = progress
-                yield {"pid": other.pid, "phase": without_prefixes(phase), "rows_done": done, "rows_total": total}
+                yield {"pid": pid, "phase": without_prefixes(phase), "rows_done": done, "rows_total": total}
 
     def start_time(self) -> datetime:
         """When the database was opened."""

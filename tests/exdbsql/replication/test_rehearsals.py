@@ -165,6 +165,19 @@ def test_all_nodes_build_before_the_entry_while_others_commit(cons, gate, pool, 
     eventually(lambda: all(map(nothing_is_left, cons)))
 
 
+def test_a_member_shows_its_builds_to_monitoring_roles(cons, gate, pool):
+    query = "SELECT pid, phase, rows_total FROM exdb_ddl_progress()"
+    gate.hold_members()
+    running = pool.submit(cons[0].execute, "CREATE INDEX i ON large (n)")
+    eventually(lambda: len(gate.held) == 2)
+    assert cons[1].execute(query).fetchall() == [(None, "building index i", ROWS)]
+    cons[1].execute("SET ROLE pg_read_all_data")
+    assert cons[1].execute(query).fetchall() == []
+    gate.is_open.set()
+    running.result(DEADLINE_S)
+    eventually(lambda: not phases(cons[2]))
+
+
 def test_each_node_builds_an_index_once(cons, gate):
     in_block(cons[0], "CREATE UNIQUE INDEX ON large (n)")
     assert gate.started == 3
