@@ -119,6 +119,7 @@ class ExchangeReport:
         replaced: (table, node) -> rows that writes to evicted keys replaced. A client gets warnings instead.
         quarantined: (table, node) -> changes that the node set aside. A client gets warnings instead.
         resolved: table -> changes that QUARANTINE took out of the quarantine. `kept` counts the others.
+        unconfirmed: the targets that may not have applied a committed scatter yet. A client gets warnings instead.
     """
 
     travelled: dict[tuple[str, int, int], int] = field(default_factory=dict)
@@ -128,6 +129,7 @@ class ExchangeReport:
     replaced: dict[tuple[str, int], int] = field(default_factory=dict, repr=False)
     quarantined: dict[tuple[str, int], int] = field(default_factory=dict, repr=False)
     resolved: dict[str, int] = field(default_factory=dict, repr=False)
+    unconfirmed: set[int] = field(default_factory=set, repr=False)
 
     @property
     def total(self) -> int:

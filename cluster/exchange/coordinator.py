@@ -11,6 +11,7 @@ A scatter is a two-phase commit:
 3. When all targets have prepared, the origin proposes "commit" to the replicated log. The first verdict in the log
    decides on every node. Targets then apply or discard the rows and notify the origin.
 4. After a failure before step 3, the origin never proposes a commit, so sending CANCEL is enough.
+5. A client that cancels during step 3 gets the verdict, but no longer waits for the targets.
 
 A prepared target that loses its origin proposes "abort". So does an origin whose own proposal times out. This is safe
 even if the origin was only partitioned, because the first verdict decides. A node that lost its connection to an origin
@@ -47,7 +48,6 @@ from exdbsql.cluster.exchange.scatter import Scatter
 from exdbsql.cluster.exchange.sweep import Sweep
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.state_machine import ExchangeStore
-from exdbsql.cluster.threads.waits import cancelled
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.distribution.shipment import Condition, Progress
 from exdbsql.schema.errors import (
@@ -168,15 +168,17 @@ class ExchangeCoordinator:
         operation.asker(result)
 
     def cancel(self, done: Done) -> None:
-        """End the operation that was begun with this `done`, unless its verdict is on its way: that counts then, and
-        comes soon.
-        """
+        """Cancel the operation that was begun with this `done`."""
         for operation in [operation for operation in self._own.values() if operation.asker == done]:
-            operation.fail(cancelled())
+            operation.cancel()
 
     def progress(self, done: Done) -> Progress | None:
         """The progress of the operation that was begun with this `done`. Any thread may call."""
         return next((one.progress() for one in list(self._own.values()) if one.asker == done), None)
+
+    def incoming(self) -> list[tuple[int, Progress]]:
+        """The origin and the progress of each scatter that this node receives. Any thread may call."""
+        return self._participant.progress()
 
     @property
     def is_applying(self) -> bool:

@@ -8,6 +8,7 @@ from typing import Any, Protocol
 from exdbsql.cluster.exchange import frames, tasks
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.state_machine import ExchangeStore, Vector
+from exdbsql.cluster.threads.waits import cancelled
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.distribution.knowledge import Knowledge, site_filter
 from exdbsql.schema.distribution.shipment import Phase, Progress, TableShipment
@@ -122,6 +123,10 @@ class Operation(ABC):
         self.fail(
             ClusterError(f"node {node_id} was lost while rows were shipped, so no node applied them", retryable=True)
         )
+
+    def cancel(self) -> None:
+        """End the operation at its client's request, unless it is committing."""
+        self.fail(cancelled())
 
     def give_up(self) -> None:
         """Time out the operation, although no connection is known to be lost."""

@@ -87,6 +87,12 @@ class Participant:
         """Whether an operation waits here for its verdict."""
         return name in self._prepared
 
+    def progress(self) -> list[tuple[int, Progress]]:
+        """The origin and the progress of each incoming scatter. Any thread may call."""
+        arriving = [(key[0], Progress(Phase.TRANSFERRING, one.count)) for key, one in self._incoming.copy().items()]
+        origins = {name: one.origin for name, one in self._prepared.copy().items()} | self._watchers.copy()
+        return arriving + [(origin, found) for name, origin in origins.items() if (found := self._store.progress(name))]
+
     def received(self, sender: int, step: int, name: str, fields: Sequence[Any]) -> None:
         """Handle a frame from an origin. Raises ProtocolError if it is malformed."""
         handler = self._HANDLERS.get(step)

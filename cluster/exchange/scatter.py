@@ -26,6 +26,7 @@ class Scatter(Operation):
         self._targets: set[int] = set()  # what was shipped to, and has not told that it finished
         self._deciding = False
         self._committed = False
+        self._awaits_targets = True
 
     def start(self) -> None:
         for node in self.nodes:
@@ -115,7 +116,8 @@ class Scatter(Operation):
         if self._asked or self._waiting or self._streams or self._unprepared or self.ended:
             return
         if self._deciding:
-            if self._committed and not self._targets:
+            if self._committed and not (self._targets and self._awaits_targets):
+                self._report.unconfirmed.update(self._targets)
                 self.finish(self._report)
         elif not self._targets:
             self.finish(self._report)
@@ -145,15 +147,26 @@ class Scatter(Operation):
             self._committed = True
             self._go_on()
 
+    def cancel(self) -> None:
+        if self._deciding:
+            self._stop_waiting()
+        else:
+            super().cancel()
+
+    def _stop_waiting(self) -> None:
+        """End as soon as the verdict is known. The targets learn it from the log."""
+        self._awaits_targets = False
+        self._go_on()
+
     def give_up(self) -> None:
         if not self._deciding:
             super().give_up()
-        elif self._committed:  # the targets learn the verdict from the log
-            self.finish(self._report)
+        elif self._committed:
+            self._stop_waiting()
 
     def stop(self) -> None:
-        if self._committed:  # likewise
-            self.finish(self._report)
+        if self._committed:
+            self._stop_waiting()
         elif self._deciding:
             self.finish(
                 ClusterError(
@@ -168,7 +181,9 @@ class Scatter(Operation):
         if not self._deciding:
             super().lost(node_id)
             return
-        self._targets.discard(node_id)  # it learns the verdict from the log
+        if node_id in self._targets:  # it learns the verdict from the log
+            self._targets.remove(node_id)
+            self._report.unconfirmed.add(node_id)
         self._go_on()
 
     def fail(self, error: Error) -> None:

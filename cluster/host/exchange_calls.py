@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from math import inf
 from typing import Any, Final, cast
 
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
@@ -116,6 +117,10 @@ class ExchangeCalls:
         calls = self._running.copy().items()
         return [(wait, command, progress) for wait, (command, read) in calls if (progress := read()) is not None]
 
+    def incoming(self) -> list[tuple[int, Progress]]:
+        """See `ExchangeCoordinator.incoming`."""
+        return self._listener.runtime.coordinator.incoming()
+
     def voters(self) -> set[int]:
         """The ids of the members with a rank above 0."""
         return {one.node_id for one in self._listener.runtime.status.members if one.rank}
@@ -167,8 +172,8 @@ class ExchangeCalls:
         try:
             self._running[wait] = call.removesuffix("()").upper(), progress
             with suppress(ClusterError):  # what keeps a node from it is said by the exchange
-                self._wait_everywhere(DEFINED_S if timeout is None else min(timeout, DEFINED_S), nodes)
-            result = self._listener.call(call, begin, timeout)
+                self._wait_everywhere(min(DEFINED_S, inf if timeout is None else timeout, wait.left_s()), nodes)
+            result = self._listener.call(call, begin, timeout, wait=wait)
         except BaseException:
             # Ctrl-C in a program, or its time is over: rows are not to be taken behind its back
             wait.cancel(self._listener.put)

@@ -32,6 +32,7 @@ from exdbsql.cluster.threads.request_queue import (
     refuse_to_block_listener,
 )
 from exdbsql.cluster.threads.strand import Strand
+from exdbsql.cluster.threads.waits import Wait
 from exdbsql.schema.errors import ClusterError, ClusterStoppedError, Error, InternalError
 from exdbsql.schema.threads.switch_interval import switch_interval
 
@@ -339,9 +340,14 @@ class Listener:
             self._request_queue.put(request)
 
     def call(
-        self, call: str, action: Callable[[Request], None], timeout: float | None = None, detached_too: bool = False
+        self,
+        call: str,
+        action: Callable[[Request], None],
+        timeout: float | None = None,
+        detached_too: bool = False,
+        wait: Wait | None = None,
     ) -> object:
-        """Have the loop do something and wait for its result.
+        """Have the loop do something and wait for its result. `wait` is cancelled when it has no time left.
 
         Raises:
             ClusterError: the caller is a callback, nobody listens, or there was no result within `timeout` seconds.
@@ -353,6 +359,8 @@ class Listener:
         self.refuse_when_over()
         request = Request(action, detached_too)
         self._request_queue.put(request)
+        if wait is not None and (left_s := wait.left_s()) < inf and not request.wait(left_s):
+            wait.cancel(self.put)
         if not request.wait(timeout):
             raise ClusterError(f"{call} did not finish within {timeout} s", retryable=True)
         if isinstance(request.result, ClusterStoppedError | InternalError):

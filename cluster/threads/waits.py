@@ -1,6 +1,7 @@
 """Lets one thread cancel another thread's wait for other nodes."""
 
 from collections.abc import Callable
+from math import inf
 
 from exdbsql.cluster.threads.request_queue import Request
 from exdbsql.schema.errors import OperationalError
@@ -15,6 +16,10 @@ class Wait:
     def __init__(self) -> None:
         self._give_up: Callable[[], object] | None = None
         self._is_cancelled = False
+
+    def left_s(self) -> float:
+        """The time until the caller's own timeout cancels the call."""
+        return inf
 
     def begins(self, request: Request, give_up: Callable[[], object]) -> bool:
         """The call is to begin now; `give_up` ends it from then on.

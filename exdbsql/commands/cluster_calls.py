@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
+from math import inf
+from time import perf_counter
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from exdbsql.cluster.features import PARTIAL_REPLICAS, SUPPORTED_LEVEL
@@ -17,6 +19,7 @@ from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, wrong
 from exdbsql.cluster.threads.waits import Wait
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.exchange_tables import ExchangeTables
+from exdbsql.common.cancellation import Cancellation, StatementTimedOut
 from exdbsql.common.interface import Where
 from exdbsql.engine.replication.missed_changes import replaced_warning, report_replaced
 from exdbsql.engine.replication.rejections import quarantine_warning
@@ -35,12 +38,18 @@ if TYPE_CHECKING:
 class SessionWait(Wait):
     """A blocking call, with the session and the role that made it."""
 
-    __slots__ = ("pid", "role")
+    __slots__ = ("_cancellation", "pid", "role")
 
     def __init__(self, session: Any) -> None:
         super().__init__()
         self.pid: int = session.pid
         self.role: str = session.settings.session_user
+        self._cancellation: Cancellation = session.cancellation
+
+    def left_s(self) -> float:
+        """`statement_timeout` limits statements, but not calls of the Python API or scheduled exchanges."""
+        started = self._cancellation.started
+        return max(0.0, started + self._cancellation.timeout_s - perf_counter()) if started else inf
 
 
 class NodeCalls:
@@ -241,6 +250,8 @@ class NodeCalls:
                 report_replaced(table, node, count)
         for (table, node), count in report.quarantined.items():
             self._session.notice(f"WARNING: {quarantine_warning(table, node, count)}")
+        for node in sorted(report.unconfirmed):
+            self._session.notice(f"WARNING: the exchange is committed, but node {node} may not have applied it yet")
         return ExchangeReport(_shown(report.travelled), taken=_shown(report.taken))
 
     def resolve_quarantined(
@@ -281,7 +292,12 @@ class NodeCalls:
         self._leave_transaction_for(call.upper())
         with self._cancellable() as wait:
             self.replication.wait_ready()
-            yield wait
+            try:
+                yield wait
+            except OperationalError as error:
+                if error.sqlstate == states.QUERY_CANCELED and not wait.left_s():
+                    raise StatementTimedOut.error() from None
+                raise
 
     def _leave_transaction_for(self, what: str) -> None:
         """Let go of the snapshot, which does not see what comes; what the transaction has changed would not be shipped.
@@ -314,7 +330,7 @@ class NodeCalls:
         return bool(self._waiting)
 
     def cancel(self) -> None:
-        """From another thread, cancel a barrier, an undecided exchange or the wait in `stop` or `attach`."""
+        """From another thread, cancel a barrier, an exchange or the wait in `stop` or `attach`."""
         for wait in list(self._waiting):
             self.node.cancel(wait)
 

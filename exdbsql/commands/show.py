@@ -360,11 +360,14 @@ def _unshipped(session: ClusterSession) -> Answer:
 
 def _exchanges(session: ClusterSession) -> Answer:
     access, user = session.dictionary.access, session.settings.current_user
-    rows = [
-        (wait.pid, command, phase.name.lower(), done, total or None)
-        for wait, command, (phase, done, total) in session.cluster.replication.node.exchange.running()
+    exchange = session.cluster.replication.node.exchange
+    incoming = exchange.incoming() if access.has_role(user, "pg_read_all_stats") else []
+    shown = [(None, f"SCATTER from node {origin}", progress) for origin, progress in incoming] + [
+        (wait.pid, command, progress)
+        for wait, command, progress in exchange.running()
         if isinstance(wait, SessionWait) and access.has_role(user, wait.role, "pg_read_all_stats")
     ]
+    rows = [(pid, command, phase.name.lower(), done, total or None) for pid, command, (phase, done, total) in shown]
     return _answer(_shape("SHOW", "pid:integer", "command", "phase", "rows done:bigint", "rows total:bigint"), rows)
 
 

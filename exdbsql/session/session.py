@@ -302,7 +302,7 @@ class Session:
         return [notice.full_text for notice in notices]
 
     def cancel(self) -> None:
-        """From another thread, stop the current statement, COPY, undecided exchange or barrier."""
+        """From another thread, stop the current statement, COPY, exchange or barrier."""
         copying = self.copying
         if copying is not None:
             copying.cancel()

@@ -3,7 +3,7 @@
 import pytest
 from long_runs import soak
 
-from exdbsim.runs import first_broken, run_kind
+from exdbsim.runs import counts_of, first_broken, run_kind
 from exdbsim.staged_exchanges import KILLS, ROUND
 
 
@@ -81,3 +81,29 @@ def test_commits_and_kills_while_an_exchange_awaits_a_flush(kind, monkeypatch):
 )
 def test_a_bug_on_disk_is_found(bug, first, says):
     assert first_broken(range(first, first + ROUND), bug, says, "placed-durable") is not None
+
+
+@pytest.mark.parametrize(
+    ("kind", "seeds"),
+    [
+        ("cancelled", [1, 2]),
+        pytest.param("cancelled-durable", [1, 2, 5], marks=pytest.mark.slow),
+        pytest.param("cancelled", range(ROUND), marks=pytest.mark.soak),
+        pytest.param("cancelled-durable", range(ROUND), marks=pytest.mark.soak),
+    ],
+)
+def test_a_cancelled_exchange_is_atomic(kind, seeds):
+    assert counts_of(kind, seeds).keys() >= {"aborted", "unconfirmed"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("bug", "says"),
+    [
+        ("cancel-overrides-the-verdict", "was told False"),
+        ("cancel-awaits-the-targets", "waits for its targets"),
+        ("cancel-hides-the-targets", "does not report"),
+    ],
+)
+def test_a_bug_in_a_cancellation_is_found(bug, says):
+    assert first_broken(range(1, ROUND), bug, says, "cancelled") is not None

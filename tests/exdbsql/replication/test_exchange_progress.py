@@ -62,8 +62,57 @@ def test_others_commit_meanwhile_and_cancel_works_until_the_decision(tmp_path, m
             running = pool.submit(con.execute, sql)
         resume.set()
         assert running.result(DEADLINE_S).rowcount == 3000
-        assert target.execute("SELECT count(*) FROM x").fetchone() == (3001,)
-        assert con.execute("SHOW EXCHANGES").fetchall() == []
+        eventually(lambda: target.execute("SELECT count(*) FROM x").fetchone() == (3001,))
+        eventually(lambda: con.execute("SHOW EXCHANGES").fetchall() == [])
+
+
+@pytest.mark.parametrize(("method", "phase"), [("prepare", "merging"), ("_install", "applying")])
+def test_the_target_of_a_scatter_shows_its_progress(tmp_path, monkeypatch, method, phase):
+    with paused(tmp_path, monkeypatch, method) as (made, pool, resume):
+        target = made.connect(1)
+        target.execute("CREATE ROLE guest")
+        target.execute("CREATE ROLE monitor IN ROLE pg_monitor")
+        running = pool.submit(made.connect(0).execute, "SCATTER x TO 1")
+        for role, shown in (("monitor", [(None, "SCATTER from node 0", phase)]), ("guest", [])):
+            target.execute(f"SET ROLE {role}")
+            eventually(lambda shown=shown: [row[:3] for row in target.execute("SHOW EXCHANGES")] == shown)
+        resume.set()
+        running.result(DEADLINE_S)
+        target.execute("RESET ROLE")
+        assert target.execute("SHOW EXCHANGES").fetchall() == []
+
+
+@pytest.mark.parametrize(("origin", "sql"), [(0, "SCATTER x TO 1"), (1, "GATHER x FROM 0")])
+def test_statement_timeout_ends_an_undecided_exchange(tmp_path, monkeypatch, origin, sql):
+    with paused(tmp_path, monkeypatch, "prepare") as (made, pool, _):
+        con, target = made.connect(origin), made.connect(1)
+        con.execute("SET statement_timeout = 200")
+        error = pool.submit(con.execute, sql).exception(DEADLINE_S)
+        assert (error.sqlstate, error.message) == ("57014", "canceling statement due to statement timeout")
+        eventually(lambda: not target.session.engine.exchange._pending)
+        assert target.execute("SELECT count(*) FROM x").fetchone() == (0,)
+
+
+def test_statement_timeout_does_not_limit_calls_that_are_no_statements(tmp_path):
+    with nodes(tmp_path, (1, 1), SCHEMA) as made:
+        con = made.connect(0)
+        con.execute("INSERT INTO x SELECT generate_series(1, 3000)")
+        con.execute("SET statement_timeout = 1")
+        assert con.scatter(["x"], [1]).total == 3000
+
+
+def test_a_cancel_after_the_verdict_ends_the_wait_for_the_target(tmp_path, monkeypatch):
+    with paused(tmp_path, monkeypatch, "_install") as (made, pool, resume):
+        con, target = made.connect(0), made.connect(1)
+        running = pool.submit(con.execute, "SCATTER x TO 1")
+        eventually(lambda: target.session.engine.exchange.is_installing)
+        con.cancel()
+        assert running.result(DEADLINE_S).rowcount == 3000
+        assert con.take_notices() == ["WARNING: the exchange is committed, but node 1 may not have applied it yet"]
+        again = pool.submit(con.execute, "SCATTER x TO 1")
+        resume.set()
+        again.result(DEADLINE_S)
+        assert target.execute("SELECT count(*) FROM x").fetchone() == (3000,)
 
 
 def test_the_shell_reports_the_progress_of_a_remote_node(tmp_path, monkeypatch):

@@ -2,7 +2,10 @@
 
 from unittest.mock import patch
 
+from exdbsql.cluster.exchange.operations import Operation
+from exdbsql.cluster.exchange.scatter import Scatter
 from exdbsql.cluster.exchange.tasks import Tasks
+from exdbsql.cluster.threads.waits import cancelled
 from exdbsql.engine.compat import text_changes
 from exdbsql.engine.durability import image
 from exdbsql.engine.log.redo import Redo
@@ -30,7 +33,20 @@ def _without_snapshot():
     return patch.object(Installation, "_apply", unprotected)
 
 
+def _abort_at_any_time(scatter):
+    scatter._cancel()
+    scatter.finish(cancelled())
+
+
+def _forget_the_targets(scatter):
+    scatter._targets.clear()
+    scatter._go_on()
+
+
 BUGS = {
+    "cancel-overrides-the-verdict": lambda: patch.object(Scatter, "cancel", _abort_at_any_time),
+    "cancel-awaits-the-targets": lambda: patch.object(Scatter, "cancel", Operation.cancel),
+    "cancel-hides-the-targets": lambda: patch.object(Scatter, "_stop_waiting", _forget_the_targets),
     "no-version-gap": lambda: patch.object(installation, "VERSION_GAP", 1),
     "preimages-are-pruned": _without_snapshot,
     "dots-are-not-allocated": lambda: patch.object(Installation, "_allocate_dots", _nothing),

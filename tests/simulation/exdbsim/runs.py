@@ -12,6 +12,7 @@ from exdbsim import broken_dots, broken_exchange, broken_stages, broken_storage
 from exdbsim.advisory_world import AdvisoryWatchWorld
 from exdbsim.blackouts import Blackouts
 from exdbsim.build_machine import BuildMachine
+from exdbsim.cancelled_exchanges import CancelledDurableExchanges, CancelledExchanges
 from exdbsim.chain import Chain
 from exdbsim.chain_deletes import ChainDeletes
 from exdbsim.checks import Excused
@@ -80,6 +81,8 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "durable": lambda seed, trace: DurableExchanges(seed, trace=trace),
     "staged": lambda seed, trace: StagedExchanges(seed, trace=trace),
     "staged-durable": lambda seed, trace: StagedDurableExchanges(seed, trace=trace),
+    "cancelled": lambda seed, trace: CancelledExchanges(seed, trace=trace),
+    "cancelled-durable": lambda seed, trace: CancelledDurableExchanges(seed, trace=trace),
     "histories": Histories,
     "placed-histories": PlacedHistories,
     "placed": lambda seed, trace: PlacedExchanges(seed, trace=trace),
