@@ -11,7 +11,8 @@ A scatter is a two-phase commit:
 3. When all targets have prepared, the origin proposes "commit" to the replicated log. The first verdict in the log
    decides on every node. Targets then apply or discard the rows and notify the origin.
 4. After a failure before step 3, the origin never proposes a commit, so sending CANCEL is enough.
-5. A client that cancels during step 3 gets the verdict, but no longer waits for the targets.
+
+A client that cancels during step 3 gets the verdict, but no longer waits for the targets.
 
 A prepared target that loses its origin proposes "abort". So does an origin whose own proposal times out. This is safe
 even if the origin was only partitioned, because the first verdict decides. A node that lost its connection to an origin
@@ -167,10 +168,10 @@ class ExchangeCoordinator:
             self.peers.partners.update(operation.nodes)
         operation.asker(result)
 
-    def cancel(self, done: Done) -> None:
+    def cancel(self, done: Done, reason: Error) -> None:
         """Cancel the operation that was begun with this `done`."""
         for operation in [operation for operation in self._own.values() if operation.asker == done]:
-            operation.cancel()
+            operation.cancel(reason)
 
     def progress(self, done: Done) -> Progress | None:
         """The progress of the operation that was begun with this `done`. Any thread may call."""

@@ -8,7 +8,6 @@ from typing import Any, Protocol
 from exdbsql.cluster.exchange import frames, tasks
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.state_machine import ExchangeStore, Vector
-from exdbsql.cluster.threads.waits import cancelled
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.distribution.knowledge import Knowledge, site_filter
 from exdbsql.schema.distribution.shipment import Phase, Progress, TableShipment
@@ -124,9 +123,9 @@ class Operation(ABC):
             ClusterError(f"node {node_id} was lost while rows were shipped, so no node applied them", retryable=True)
         )
 
-    def cancel(self) -> None:
-        """End the operation at its client's request, unless it is committing."""
-        self.fail(cancelled())
+    def cancel(self, reason: Error) -> None:
+        """Handle a client's request to stop, which may come repeatedly."""
+        self.fail(reason)
 
     def give_up(self) -> None:
         """Time out the operation, although no connection is known to be lost."""
@@ -148,7 +147,7 @@ class Operation(ABC):
 
     @abstractmethod
     def fail(self, error: Error) -> None:
-        """End with an error; the nodes are told that no commit will come."""
+        """End with an error, unless the commit has begun. The nodes are told that no commit will come."""
 
     def finish(self, result: ExchangeReport | Exception) -> None:
         """Tell the result, once."""

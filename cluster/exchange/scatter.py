@@ -53,6 +53,7 @@ class Scatter(Operation):
             raise frames.error_from_wire(fields[0], sender)
         elif step == frames.FINISHED and self._deciding:
             self._targets.discard(sender)
+            self._report.unconfirmed.discard(sender)
         elif step == frames.FINISHED and sender in self._targets and fields == [False]:  # it had waited too long
             self.verdict(False)
         else:
@@ -147,11 +148,11 @@ class Scatter(Operation):
             self._committed = True
             self._go_on()
 
-    def cancel(self) -> None:
+    def cancel(self, reason: Error) -> None:
         if self._deciding:
             self._stop_waiting()
         else:
-            super().cancel()
+            super().cancel(reason)
 
     def _stop_waiting(self) -> None:
         """End as soon as the verdict is known. The targets learn it from the log."""

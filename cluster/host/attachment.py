@@ -20,8 +20,7 @@ from exdbsql.cluster.parameters import ClusterParams, wrong
 from exdbsql.cluster.replica.machine import CountedMachine
 from exdbsql.cluster.threads.request_queue import Request
 from exdbsql.cluster.threads.waits import Wait
-from exdbsql.schema.errors import ClusterError, ClusterStoppedError, Error, OperationalError
-from exdbsql.schema.sqlstate import QUERY_CANCELED
+from exdbsql.schema.errors import ClusterError, ClusterStoppedError, Error
 
 _POLL_S = 0.1
 
@@ -139,15 +138,13 @@ class Attachment:
         """
 
         def find_leader(request: Request) -> None:
-            if wait.begins(request, lambda: None):
-                request.settle(self._listener.runtime.status.leader)
+            request.settle(self._listener.runtime.status.leader)
 
         alone_s = 0.0
         while (timeout is None or alone_s < timeout) and not self._listener.wait_until(is_over, _POLL_S):
+            wait.check()
             with suppress(ClusterStoppedError):  # The caller reports why the node has stopped.
-                leader = self._listener.call("attach()", find_leader, detached_too=True)
-                if isinstance(leader, OperationalError) and leader.sqlstate == QUERY_CANCELED:
-                    raise leader
+                leader = self._listener.call("attach()", find_leader, detached_too=True, check=wait.check)
                 alone_s = 0.0 if isinstance(leader, int) else alone_s + _POLL_S
 
     def _begin_incarnation(

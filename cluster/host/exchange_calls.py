@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from math import inf
+from functools import partial
 from typing import Any, Final, cast
 
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
@@ -12,10 +12,10 @@ from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.parameters import wrong
 from exdbsql.cluster.state_machine import Vector
 from exdbsql.cluster.threads.request_queue import Request
-from exdbsql.cluster.threads.waits import Wait
+from exdbsql.cluster.threads.waits import Wait, cancelled
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import Progress
-from exdbsql.schema.errors import ClusterError, Error
+from exdbsql.schema.errors import ClusterError, Error, OperationalError
 
 SURVEY_S: Final = 5.0
 """The longest wait for the listener to run a survey of version vectors."""
@@ -165,18 +165,29 @@ class ExchangeCalls:
 
         def begin(request: Request) -> None:
             begun.append(request)
-            coordinator = self._listener.runtime.coordinator
-            if wait.begins(request, lambda: coordinator.cancel(request.settle)):
-                start(coordinator, request)
+            start(self._listener.runtime.coordinator, request)
+
+        def cancel(reason: Error, request: Request) -> None:
+            if begun:
+                self._listener.runtime.coordinator.cancel(begun[0].settle, reason)
+            request.settle(None)
+
+        def pass_on_cancellation() -> None:
+            """The coordinator decides the result, because the commit may have begun."""
+            try:
+                wait.check()
+            except OperationalError as reason:
+                self._listener.put(Request(partial(cancel, reason)))
 
         try:
             self._running[wait] = call.removesuffix("()").upper(), progress
             with suppress(ClusterError):  # what keeps a node from it is said by the exchange
-                self._wait_everywhere(min(DEFINED_S, inf if timeout is None else timeout, wait.left_s()), nodes)
-            result = self._listener.call(call, begin, timeout, wait=wait)
+                self._wait_everywhere(DEFINED_S if timeout is None else min(timeout, DEFINED_S), nodes)
+            wait.check()
+            result = self._listener.call(call, begin, timeout, check=pass_on_cancellation)
         except BaseException:
             # Ctrl-C in a program, or its time is over: rows are not to be taken behind its back
-            wait.cancel(self._listener.put)
+            self._listener.put(Request(partial(cancel, cancelled())))
             raise
         finally:
             self._running.pop(wait, None)

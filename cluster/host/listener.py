@@ -32,7 +32,7 @@ from exdbsql.cluster.threads.request_queue import (
     refuse_to_block_listener,
 )
 from exdbsql.cluster.threads.strand import Strand
-from exdbsql.cluster.threads.waits import Wait
+from exdbsql.cluster.threads.waits import wait_checking
 from exdbsql.schema.errors import ClusterError, ClusterStoppedError, Error, InternalError
 from exdbsql.schema.threads.switch_interval import switch_interval
 
@@ -345,9 +345,9 @@ class Listener:
         action: Callable[[Request], None],
         timeout: float | None = None,
         detached_too: bool = False,
-        wait: Wait | None = None,
+        check: Callable[[], None] | None = None,
     ) -> object:
-        """Have the loop do something and wait for its result. `wait` is cancelled when it has no time left.
+        """Have the loop do something and wait for its result. `check` is called at short intervals meanwhile.
 
         Raises:
             ClusterError: the caller is a callback, nobody listens, or there was no result within `timeout` seconds.
@@ -359,9 +359,7 @@ class Listener:
         self.refuse_when_over()
         request = Request(action, detached_too)
         self._request_queue.put(request)
-        if wait is not None and (left_s := wait.left_s()) < inf and not request.wait(left_s):
-            wait.cancel(self.put)
-        if not request.wait(timeout):
+        if not wait_checking(request.wait, timeout, check):
             raise ClusterError(f"{call} did not finish within {timeout} s", retryable=True)
         if isinstance(request.result, ClusterStoppedError | InternalError):
             raise request.result

@@ -55,7 +55,7 @@ from exdbsql.cluster.replica.status import ReplicaStatus
 from exdbsql.cluster.state_machine import ExchangeStore, SequenceStore, StateMachine
 from exdbsql.cluster.threads.fibers import Fibers
 from exdbsql.cluster.threads.request_queue import Request, Submission
-from exdbsql.cluster.threads.waits import Wait, cancelled
+from exdbsql.cluster.threads.waits import Wait, wait_checking
 from exdbsql.cluster.transport.wire import FRAME_LIMIT
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import (
@@ -474,8 +474,8 @@ class ClusterNode:
 
     # ---- waiting for each other ----
 
-    def wait_ready(self, timeout: float | None = None) -> None:
-        """Wait until this node is a synchronised member of a quorum.
+    def wait_ready(self, timeout: float | None = None, wait: Wait | None = None) -> None:
+        """Wait until this node is a synchronised member of a quorum. `wait` cancels this call.
 
         Raises:
             NoQuorumError: not within `timeout` seconds; says what it waits for.
@@ -483,7 +483,7 @@ class ClusterNode:
         """
         self.refuse_in_callback("wait_ready()")
         listener = self._listener
-        listener.wait_until(self._has_stopped_joining, timeout)
+        wait_checking(partial(listener.wait_until, self._has_stopped_joining), timeout, (wait or Wait()).check)
         if self._runtime.failure is not None:
             raise self._runtime.failure
         listener.refuse_when_over()
@@ -517,21 +517,12 @@ class ClusterNode:
             NoQuorumError: the quorum was lost.
         """
         self.refuse_if_confined("enter a barrier")
-        stay, wait = BarrierCall(self._listener), wait or Wait()
-
-        def enter(request: Request) -> None:
-            if wait.begins(request, lambda: request.settle(cancelled())):
-                stay.enter(request)
-
+        stay = BarrierCall(self._listener)
         try:
-            self._ask("barrier()", enter, timeout)
+            self._ask("barrier()", stay.enter, timeout, wait)
         except BaseException:  # an interrupt too
             if not self._leave(stay):
                 raise
-
-    def cancel(self, wait: Wait) -> None:
-        """End a call that was given `wait`."""
-        wait.cancel(self._listener.put)
 
     def _leave(self, stay: BarrierCall) -> bool:
         """Give up a barrier. Whether all had met before; False also where that is not known within a moment."""
@@ -541,8 +532,10 @@ class ClusterNode:
         self._listener.put(request)
         return request.wait(GRACE_S) and request.result is True
 
-    def _ask(self, call: str, action: Callable[[Request], None], timeout: float | None) -> None:
-        result = self._listener.call(call, action, timeout)
+    def _ask(
+        self, call: str, action: Callable[[Request], None], timeout: float | None, wait: Wait | None = None
+    ) -> None:
+        result = self._listener.call(call, action, timeout, check=(wait or Wait()).check)
         if isinstance(result, CommitOutcomeUnknownError):
             ended_by = self._runtime.proposals.ended_by
             if ended_by:
@@ -569,19 +562,12 @@ class ClusterNode:
         if listener.is_over:
             return
         listener.wait_heard("stop()", timeout)
-        wait = wait or Wait()
-
-        def begin(request: Request) -> None:
-            if wait.begins(request, give_up):
-                self._stop(request)
-
-        def give_up() -> None:
-            request.settle(self._stops_all_the_same())
-            listener.note_change()
-
-        request = Request(begin, detached_too=True)
-        listener.put(request)
-        listener.wait_until(lambda: request.done, timeout)
+        listener.put(request := Request(self._stop, detached_too=True))
+        try:
+            wait_checking(partial(listener.wait_until, lambda: request.done), timeout, (wait or Wait()).check)
+        except OperationalError:
+            if not listener.is_over:  # The end of the runtime also ends the sessions of a server.
+                raise self._stops_all_the_same() from None
         if listener.is_over:
             return
         if request.done and isinstance(request.result, Error):

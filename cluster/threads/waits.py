@@ -1,51 +1,47 @@
-"""Lets one thread cancel another thread's wait for other nodes."""
+"""Lets one thread cancel another thread's wait for other nodes. The waiting thread polls for that."""
 
 from collections.abc import Callable
 from math import inf
+from time import monotonic
+from typing import Final
 
-from exdbsql.cluster.threads.request_queue import Request
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import QUERY_CANCELED
 
+CHECK_S: Final = 0.04
+"""The interval between two checks for a cancellation."""
+
 
 class Wait:
-    """A handle for cancelling a blocking call. Its state belongs to the listener thread."""
+    """A handle for cancelling a blocking call."""
 
-    __slots__ = ("_give_up", "_is_cancelled")
+    __slots__ = ("_is_cancelled",)
 
     def __init__(self) -> None:
-        self._give_up: Callable[[], object] | None = None
         self._is_cancelled = False
 
-    def left_s(self) -> float:
-        """The time until the caller's own timeout cancels the call."""
-        return inf
+    def cancel(self) -> None:
+        """Make `check` fail from now on. Any thread may call."""
+        self._is_cancelled = True
 
-    def begins(self, request: Request, give_up: Callable[[], object]) -> bool:
-        """The call is to begin now; `give_up` ends it from then on.
-
-        False where it was cancelled before: `request` has the error.
-        """
+    def check(self) -> None:
+        """Raise OperationalError (57014) if the caller must stop waiting."""
         if self._is_cancelled:
-            request.settle(cancelled())
+            raise cancelled()
+
+
+def wait_checking(
+    wait_for: Callable[[float | None], bool], timeout: float | None, check: Callable[[], None] | None
+) -> bool:
+    """Like ``wait_for(timeout)``, but call `check` at short intervals, if there is one."""
+    if check is None:
+        return wait_for(timeout)
+    end = inf if timeout is None else monotonic() + timeout
+    while not wait_for(max(0.0, min(CHECK_S, end - monotonic()))):
+        if monotonic() >= end:
             return False
-        self._give_up = give_up
-        return True
-
-    def cancel(self, put: Callable[[Request], object]) -> None:
-        """End the call with an OperationalError (57014); nothing happens where it is too late. From any thread.
-
-        Args:
-            put: gives the listener something to do.
-        """
-
-        def end(request: Request) -> None:
-            self._is_cancelled = True
-            if self._give_up is not None:
-                self._give_up()
-            request.settle(None)
-
-        put(Request(end))
+        check()
+    return True
 
 
 def cancelled() -> OperationalError:

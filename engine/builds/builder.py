@@ -79,7 +79,7 @@ class Builds:
         segment: in a standalone database, the segment of the write-ahead log that has them.
         keep_alive: on the origin, keeps the other nodes from discarding their builds during a long wait.
         on_close: what `close` calls.
-        progress: the phase, and its rows done and in total. None while no work is running.
+        progress: the phase, and its rows done and in total. On the origin, None while no work is running.
         elapsed_s: how long this node has taken to rehearse and to send rows, without `site_waits_s`.
         site_waits_s: how long it has waited for sites while it sent rows.
     """

@@ -108,7 +108,7 @@ class EngineState:
         altered_at, own_ddl_at: in a cluster, the versions of the last DDL on a node-local table, and of this node's.
         is_site: whether this is a hub_only node, which keeps no history for the cluster's slots.
         sends_keys: whether the cluster's feature level lets entries carry index keys and the origins of moved rows.
-        rehearsals: the builds that wait for their commits, by key.
+        rehearsals: the running and finished rehearsals of pending commits, by key.
         recent: the changes committed while a SERIALIZABLE transaction was open.
         pending_reads: prepared SERIALIZABLE commits that read LOCAL or DISTRIBUTED tables.
         redo: logs changes before they are published; None if the database is not durable.

@@ -9,8 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
-from math import inf
-from time import perf_counter
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from exdbsql.cluster.features import PARTIAL_REPLICAS, SUPPORTED_LEVEL
@@ -19,7 +17,7 @@ from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, wrong
 from exdbsql.cluster.threads.waits import Wait
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.exchange_tables import ExchangeTables
-from exdbsql.common.cancellation import Cancellation, StatementTimedOut
+from exdbsql.common.cancellation import Cancellation
 from exdbsql.common.interface import Where
 from exdbsql.engine.replication.missed_changes import replaced_warning, report_replaced
 from exdbsql.engine.replication.rejections import quarantine_warning
@@ -46,10 +44,10 @@ class SessionWait(Wait):
         self.role: str = session.settings.session_user
         self._cancellation: Cancellation = session.cancellation
 
-    def left_s(self) -> float:
-        """`statement_timeout` limits statements, but not calls of the Python API or scheduled exchanges."""
-        started = self._cancellation.started
-        return max(0.0, started + self._cancellation.timeout_s - perf_counter()) if started else inf
+    def check(self) -> None:
+        """Also stop with the session or its statement. Calls of the Python API and schedules are no statements."""
+        super().check()
+        self._cancellation.check()
 
 
 class NodeCalls:
@@ -106,7 +104,7 @@ class NodeCalls:
         self._session.require_superuser("enter a barrier")
         self.node.refuse_in_callback("barrier()")
         with self._cancellable() as wait:
-            self.replication.wait_member()
+            self.replication.wait_member(wait)
             self.node.barrier(wait=wait)
 
     def attach(self, params: ClusterParams | None, on_local_changes: str) -> list[str]:
@@ -291,13 +289,8 @@ class NodeCalls:
         self.node.refuse_in_callback(f"{call}()")
         self._leave_transaction_for(call.upper())
         with self._cancellable() as wait:
-            self.replication.wait_ready()
-            try:
-                yield wait
-            except OperationalError as error:
-                if error.sqlstate == states.QUERY_CANCELED and not wait.left_s():
-                    raise StatementTimedOut.error() from None
-                raise
+            self.replication.wait_ready(wait)
+            yield wait
 
     def _leave_transaction_for(self, what: str) -> None:
         """Let go of the snapshot, which does not see what comes; what the transaction has changed would not be shipped.
@@ -332,7 +325,7 @@ class NodeCalls:
     def cancel(self) -> None:
         """From another thread, cancel a barrier, an exchange or the wait in `stop` or `attach`."""
         for wait in list(self._waiting):
-            self.node.cancel(wait)
+            wait.cancel()
 
     def transaction_status(self, transaction_id: str) -> str:
         """ "committed", "void" or "unknown"."""

@@ -441,6 +441,8 @@ class Connection:
     ) -> ExchangeReport:
         """Atomically send changes of DISTRIBUTED tables to other nodes.
 
+        `take_notices` has a warning for each target that was lost, or no longer awaited, after the commit.
+
         Args:
             tables, nodes: the tables and the receiving nodes. None means all.
             on_conflict: how to handle a row changed on both sides since their last exchange. "error" aborts, "source"

@@ -241,7 +241,8 @@ def rehearsed_entry(
 
 
 def _rehearse_now(engine: Engine, resolved: ResolvedDdl | None, rows: WriteSet, builds: Builds) -> None:
-    key = secrets.token_bytes(8) if resolved is None else resolved.rehearsal  # Without DDL, it only shows progress.
+    # A commit without DDL needs a key only for `exdb_ddl_progress()`.
+    key = secrets.token_bytes(8) if resolved is None else resolved.rehearsal
     builds.on_close.append(partial(engine.rehearsals.pop, key, None))
     engine.rehearsals[key] = builds
     rehearsal = Rehearsal(builds, engine.commit_lock, pacing=Pacing(engine))

@@ -269,7 +269,7 @@ class Replication:
         """
         return not (self.can_commit() and self.node.wants_clients())
 
-    def wait_ready(self) -> None:
+    def wait_ready(self, wait: Wait | None = None) -> None:
         """Wait until the node first becomes a synchronised member of a quorum.
 
         Raises:
@@ -277,16 +277,16 @@ class Replication:
             Error: why the node cannot take part.
         """
         if not self.is_ready:
-            self.wait_member()
+            self.wait_member(wait)
 
-    def wait_member(self) -> None:
+    def wait_member(self, wait: Wait | None = None) -> None:
         """Like `wait_ready`, but also waits if rows were recovered from disk. Used before writes.
 
         A node with such rows waits only during its start. If it is still cut off afterwards, it fails at once.
         """
         if not self.has_synchronised and self._detachment is None:
             is_offline = self.is_ready and monotonic() > self._start_deadline and not self.node.can_commit()
-            self.node.wait_ready(0 if is_offline else self._start_timeout_s)
+            self.node.wait_ready(0 if is_offline else self._start_timeout_s, wait)
             self.is_ready = self.has_synchronised = not self.has_diverged
 
     def synchronised(self) -> None:

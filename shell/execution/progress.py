@@ -62,7 +62,7 @@ def _draw(reports: Iterator[list[Any]]) -> None:
 
 
 def _poll(link: Link, query: str, pid: int | None, ended: threading.Event) -> Iterator[list[Any]]:
-    """Yield phase, rows done and total. Without a `pid`, follow the newest one of any session."""
+    """Yield phase, rows done and total. Without a `pid`, follow the newest operation of this node's sessions."""
     if ended.wait(POLL_S):  # most statements need no second connection
         return
     with closing(second_link(link)) as second:

@@ -10,6 +10,7 @@ from exdbsql.cluster.exchange import frames as exchange_frames
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.exchange.participant import TIMEOUT_CHECKS
 from exdbsql.cluster.information import ExchangeReport
+from exdbsql.cluster.threads.waits import cancelled
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.distribution.shipment import Phase
 from exdbsql.schema.errors import (
@@ -177,7 +178,7 @@ def test_a_sender_pauses_while_its_connection_is_congested(kind: str, origin: in
     net.run()
     assert net.coordinators[origin].progress(results.append) == (Phase.TRANSFERRING, 1000, 2500)
     if cancels:
-        net.coordinators[origin].cancel(results.append)
+        net.coordinators[origin].cancel(results.append, cancelled())
     else:
         net.congested.clear()
     net.deliver()
@@ -292,7 +293,7 @@ def test_an_origin_that_was_cut_off_after_its_verdict_keeps_it() -> None:
     net.run()
     assert list(net.verdicts.values()) == [True]
     assert net.stores[B].values("x") == net.stores[C].values("x") == {"k": 1}
-    assert isinstance(results[0], ExchangeReport)
+    assert results[0].unconfirmed == {B, C}
 
 
 @pytest.mark.parametrize("is_in_the_log", [True, False])

@@ -6,8 +6,10 @@ from contextlib import closing, contextmanager
 
 import pytest
 
+from exdbsql.cluster.host.runtime import Runtime
 from exdbsql.common.address import Address
 from exdbsql.engine.replication.distributed import Exchange
+from exdbsql.schema.errors import Error
 from exdbsql.schema.threads.steps import BLOCKED
 from exdbsql.server.service import SqlService
 from exdbsql.shell.connection.targets import link_to
@@ -17,6 +19,7 @@ from waiting import DEADLINE_S, eventually
 from ..real_nodes import nodes
 
 SCHEMA = "CREATE DISTRIBUTED TABLE x (id integer PRIMARY KEY); CREATE TABLE r (id integer PRIMARY KEY)"
+TIMED_OUT = "57014", "canceling statement due to statement timeout"
 
 
 @contextmanager
@@ -43,7 +46,9 @@ def paused(tmp_path, monkeypatch, method):
 @pytest.mark.memory_store  # on disk, the writer of x waits
 @pytest.mark.parametrize(("origin", "sql"), [(0, "SCATTER x TO 1"), (1, "GATHER x FROM 0")])
 @pytest.mark.parametrize(("method", "phase"), [("prepare", "merging"), ("_install", "applying")])
-def test_others_commit_meanwhile_and_cancel_works_until_the_decision(tmp_path, monkeypatch, origin, sql, method, phase):
+def test_others_commit_meanwhile_and_a_cancel_aborts_until_the_commit(
+    tmp_path, monkeypatch, origin, sql, method, phase
+):
     with paused(tmp_path, monkeypatch, method) as (made, pool, resume):
         con, watcher, target = made.connect(origin), made.connect(origin), made.connect(1)
         (pid,) = con.execute("SELECT pg_backend_pid()").fetchone()
@@ -62,8 +67,10 @@ def test_others_commit_meanwhile_and_cancel_works_until_the_decision(tmp_path, m
             running = pool.submit(con.execute, sql)
         resume.set()
         assert running.result(DEADLINE_S).rowcount == 3000
-        eventually(lambda: target.execute("SELECT count(*) FROM x").fetchone() == (3001,))
-        eventually(lambda: con.execute("SHOW EXCHANGES").fetchall() == [])
+        if (origin, phase) == (0, "applying"):  # A cancelled SCATTER may not have waited for its target.
+            eventually(lambda: not target.session.engine.exchange._pending)
+        assert target.execute("SELECT count(*) FROM x").fetchone() == (3001,)
+        assert con.execute("SHOW EXCHANGES").fetchall() == []
 
 
 @pytest.mark.parametrize(("method", "phase"), [("prepare", "merging"), ("_install", "applying")])
@@ -82,15 +89,52 @@ def test_the_target_of_a_scatter_shows_its_progress(tmp_path, monkeypatch, metho
         assert target.execute("SHOW EXCHANGES").fetchall() == []
 
 
+def test_the_target_of_a_scatter_counts_the_rows_that_have_arrived(tmp_path, monkeypatch):
+    monkeypatch.setattr(Runtime, "is_congested", lambda *_: not resume.is_set())
+    with paused(tmp_path, monkeypatch, "prepare") as (made, pool, resume):
+        target, running = made.connect(1), pool.submit(made.connect(0).execute, "SCATTER x TO 1")
+        shown = [(None, "SCATTER from node 0", "transferring", 1000, None)]
+        eventually(lambda: target.execute("SHOW EXCHANGES").fetchall() == shown)
+        resume.set()
+        assert running.result(DEADLINE_S).rowcount == 3000
+
+
+def time_out(con):
+    """Make the running statement exceed its `statement_timeout`."""
+    con.session.cancellation.timeout_s = 0
+
+
 @pytest.mark.parametrize(("origin", "sql"), [(0, "SCATTER x TO 1"), (1, "GATHER x FROM 0")])
 def test_statement_timeout_ends_an_undecided_exchange(tmp_path, monkeypatch, origin, sql):
     with paused(tmp_path, monkeypatch, "prepare") as (made, pool, _):
         con, target = made.connect(origin), made.connect(1)
-        con.execute("SET statement_timeout = 200")
-        error = pool.submit(con.execute, sql).exception(DEADLINE_S)
-        assert (error.sqlstate, error.message) == ("57014", "canceling statement due to statement timeout")
+        running = pool.submit(con.execute, sql)
+        eventually(lambda: target.session.engine.exchange._pending)
+        time_out(con)
+        error = running.exception(DEADLINE_S)
+        assert (error.sqlstate, error.message) == TIMED_OUT
         eventually(lambda: not target.session.engine.exchange._pending)
         assert target.execute("SELECT count(*) FROM x").fetchone() == (0,)
+
+
+@pytest.mark.parametrize("sql", ["SCATTER x TO ALL", "GATHER x FROM ALL", "EVICT x RECEIVED BY 1"])
+def test_statement_timeout_ends_the_wait_of_an_exchange_for_the_start(tmp_path, sql):
+    with nodes(tmp_path, (1, 1), SCHEMA, start=False) as made:
+        made.start(0)
+        con = made.connect(0)
+        con.execute("SET statement_timeout = 100")
+        with pytest.raises(Error) as caught:
+            con.execute(sql)
+        assert (caught.value.sqlstate, caught.value.message) == TIMED_OUT
+
+
+def test_statement_timeout_ends_the_wait_for_the_others_to_stop(tmp_path):
+    with nodes(tmp_path, (1, 1), SCHEMA) as made:
+        con = made.connect(0)
+        con.execute("SET statement_timeout = 100")
+        with pytest.raises(Error, match="still shutting down") as caught:
+            con.execute("ALTER CLUSTER STOP")
+        assert caught.value.sqlstate == "57014"
 
 
 def test_statement_timeout_does_not_limit_calls_that_are_no_statements(tmp_path):
@@ -101,15 +145,16 @@ def test_statement_timeout_does_not_limit_calls_that_are_no_statements(tmp_path)
         assert con.scatter(["x"], [1]).total == 3000
 
 
-def test_a_cancel_after_the_verdict_ends_the_wait_for_the_target(tmp_path, monkeypatch):
+@pytest.mark.parametrize("stop", [lambda con: con.cancel(), time_out])
+def test_a_cancel_after_the_verdict_ends_the_wait_for_the_target(tmp_path, monkeypatch, stop):
     with paused(tmp_path, monkeypatch, "_install") as (made, pool, resume):
         con, target = made.connect(0), made.connect(1)
         running = pool.submit(con.execute, "SCATTER x TO 1")
         eventually(lambda: target.session.engine.exchange.is_installing)
-        con.cancel()
+        stop(con)
         assert running.result(DEADLINE_S).rowcount == 3000
         assert con.take_notices() == ["WARNING: the exchange is committed, but node 1 may not have applied it yet"]
-        again = pool.submit(con.execute, "SCATTER x TO 1")
+        again = pool.submit(made.connect(0).execute, "SCATTER x TO 1")
         resume.set()
         again.result(DEADLINE_S)
         assert target.execute("SELECT count(*) FROM x").fetchone() == (3000,)

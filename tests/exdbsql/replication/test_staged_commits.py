@@ -437,10 +437,11 @@ def test_a_node_without_the_plan_takes_local_commits_while_it_prepares_an_entry(
         con.execute(LOAD)
         assert count(made) == ROWS
 
-        has_stages = []
+        has_stages, pids, query = [], set(), "SELECT pid FROM exdb_ddl_progress()"
 
         def commit_locally(pacing):
             if pacing._database is site.engine:
+                pids.update(threads.submit(lambda: local.execute(query).fetchall()).result(DEADLINE_S))
                 has_stages.append(site.replication.log.has_stages())
                 threads.submit(local.execute, f"INSERT INTO l VALUES ({next(numbers)})").result(DEADLINE_S)
             pause(pacing)
@@ -449,7 +450,7 @@ def test_a_node_without_the_plan_takes_local_commits_while_it_prepares_an_entry(
         con.execute(text)
         assert count(made) == ROWS
         assert local.execute("SELECT count(*) > 0 FROM l").fetchone() == (True,)
-        assert not site.engine.rehearsals
+        assert not site.engine.rehearsals and pids == {(None,)}
         assert set(has_stages) == {text.startswith("UPDATE")}
 
 

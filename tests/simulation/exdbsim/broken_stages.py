@@ -5,7 +5,6 @@ from unittest.mock import patch
 from exdbsql.cluster.exchange.operations import Operation
 from exdbsql.cluster.exchange.scatter import Scatter
 from exdbsql.cluster.exchange.tasks import Tasks
-from exdbsql.cluster.threads.waits import cancelled
 from exdbsql.engine.compat import text_changes
 from exdbsql.engine.durability import image
 from exdbsql.engine.log.redo import Redo
@@ -33,9 +32,9 @@ def _without_snapshot():
     return patch.object(Installation, "_apply", unprotected)
 
 
-def _abort_at_any_time(scatter):
+def _abort_at_any_time(scatter, reason):
     scatter._cancel()
-    scatter.finish(cancelled())
+    scatter.finish(reason)
 
 
 def _forget_the_targets(scatter):

@@ -14,6 +14,7 @@ from exdbsim.durable_exchanges import DurableExchanges
 from exdbsim.staged_exchanges import StagedExchanges
 from exdbsql.cluster.exchange.scatter import Scatter
 from exdbsql.cluster.information import ExchangeReport
+from exdbsql.cluster.threads.waits import cancelled
 
 CHANCE, LATE_CHANCE = 0.005, 0.3
 """Of a cancellation, for each step. The second applies to a scatter whose verdict is proposed."""
@@ -36,7 +37,7 @@ class CancelledExchanges(StagedExchanges):
                     self.say(f"{node_id} cancels {operation.name}")
                     self._cancelled.add(operation)
                     operation.asker = partial(self._cancelled_ends, operation, operation.asker)
-                    coordinator.cancel(operation.asker)
+                    coordinator.cancel(operation.asker, cancelled())
                     self.at(0, partial(self._resume, self.nodes[node_id]))
                 is_committed = isinstance(operation, Scatter) and operation._committed
                 if operation in self._cancelled and is_committed and not operation.ended:
