@@ -43,7 +43,9 @@ def _checked(check: Callable[[], None], start: Start) -> Start:
 class ExchangeCalls:
     """One node's exchange calls. `wait_everywhere` waits, with a timeout in seconds, until nodes have caught up."""
 
-    def __init__(self, listener: Listener, wait_everywhere: Callable[[float, Sequence[int] | None], None]) -> None:
+    def __init__(
+        self, listener: Listener, wait_everywhere: Callable[[float, Sequence[int] | None, Callable[[], None]], None]
+    ) -> None:
         self._listener = listener
         self._wait_everywhere = wait_everywhere
         self._running: dict[Wait, tuple[str, Callable[[], Progress | None]]] = {}
@@ -182,11 +184,11 @@ class ExchangeCalls:
         try:
             self._running[wait] = call.removesuffix("()").upper(), progress
             with suppress(ClusterError):  # what keeps a node from it is said by the exchange
-                self._wait_everywhere(DEFINED_S if timeout is None else min(timeout, DEFINED_S), nodes)
+                self._wait_everywhere(DEFINED_S if timeout is None else min(timeout, DEFINED_S), nodes, wait.check)
             wait.check()
             result = self._listener.call(call, begin, timeout, check=pass_on_cancellation)
         except BaseException:
-            # Ctrl-C in a program, or its time is over: rows are not to be taken behind its back
+            # After an interrupt or a timeout, the exchange must not commit without its caller.
             self._listener.put(Request(partial(cancel, cancelled())))
             raise
         finally:

@@ -347,7 +347,9 @@ class Listener:
         detached_too: bool = False,
         check: Callable[[], None] | None = None,
     ) -> object:
-        """Have the loop do something and wait for its result. `check` is called at short intervals meanwhile.
+        """Have the loop do something and wait for its result.
+
+        `check` is called before the action is queued, and at short intervals. Its error ends the wait, but not the action.
 
         Raises:
             ClusterError: the caller is a callback, nobody listens, or there was no result within `timeout` seconds.
@@ -357,6 +359,8 @@ class Listener:
         self.refuse_in_callback(call)
         self.wait_heard(call, timeout)
         self.refuse_when_over()
+        if check is not None:
+            check()
         request = Request(action, detached_too)
         self._request_queue.put(request)
         if not wait_checking(request.wait, timeout, check):

@@ -411,13 +411,15 @@ class ClusterNode:
 
         self._ask("a linearizable read", confirm, timeout)
 
-    def wait_applied_everywhere(self, timeout: float | None = None, among: Iterable[int] | None = None) -> None:
+    def wait_applied_everywhere(
+        self, timeout: float | None = None, among: Iterable[int] | None = None, check: Callable[[], None] | None = None
+    ) -> None:
         """Wait until the active nodes, or those `among` them, have applied what this node has by now or are lost."""
 
         def wait(request: Request) -> None:
             self._runtime.wait_applied_everywhere(request.settle, among)
 
-        self._listener.call("a commit on all nodes", wait, timeout)
+        self._listener.call("a commit on all nodes", wait, timeout, check=check)
 
     def ask_applied(self, node_id: int) -> Request:
         """Like `wait_applied_everywhere` for one node, but return the request without waiting."""
@@ -519,7 +521,7 @@ class ClusterNode:
         self.refuse_if_confined("enter a barrier")
         stay = BarrierCall(self._listener)
         try:
-            self._ask("barrier()", stay.enter, timeout, wait)
+            self._ask("barrier()", stay.enter, timeout, (wait or Wait()).check)
         except BaseException:  # an interrupt too
             if not self._leave(stay):
                 raise
@@ -533,9 +535,13 @@ class ClusterNode:
         return request.wait(GRACE_S) and request.result is True
 
     def _ask(
-        self, call: str, action: Callable[[Request], None], timeout: float | None, wait: Wait | None = None
+        self,
+        call: str,
+        action: Callable[[Request], None],
+        timeout: float | None,
+        check: Callable[[], None] | None = None,
     ) -> None:
-        result = self._listener.call(call, action, timeout, check=(wait or Wait()).check)
+        result = self._listener.call(call, action, timeout, check=check)
         if isinstance(result, CommitOutcomeUnknownError):
             ended_by = self._runtime.proposals.ended_by
             if ended_by:
@@ -562,23 +568,26 @@ class ClusterNode:
         if listener.is_over:
             return
         listener.wait_heard("stop()", timeout)
+        wait = wait or Wait()
+        wait.check()
         listener.put(request := Request(self._stop, detached_too=True))
         try:
-            wait_checking(partial(listener.wait_until, lambda: request.done), timeout, (wait or Wait()).check)
-        except OperationalError:
+            wait_checking(partial(listener.wait_until, lambda: request.done), timeout, wait.check)
+        except OperationalError as reason:
             if not listener.is_over:  # The end of the runtime also ends the sessions of a server.
-                raise self._stops_all_the_same() from None
+                raise self._stops_all_the_same(reason) from None
         if listener.is_over:
             return
         if request.done and isinstance(request.result, Error):
             raise request.result
         raise ClusterError(f"not all active nodes have called stop() within {timeout} s", retryable=True)
 
-    def _stops_all_the_same(self) -> Error:
+    def _stops_all_the_same(self, reason: Error) -> Error:
         return OperationalError(
             f"stop() was cancelled, but node {self.node_id} is still shutting down: it takes no more commits, "
             "and ends when all active nodes have called stop()",
             sqlstate=sqlstate.QUERY_CANCELED,
+            detail=reason.message,
             hint="SHOW CLUSTER lists the nodes that have not called stop(). To use this node again, restart its "
             "process.",
         )

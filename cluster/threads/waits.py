@@ -33,7 +33,7 @@ class Wait:
 def wait_checking(
     wait_for: Callable[[float | None], bool], timeout: float | None, check: Callable[[], None] | None
 ) -> bool:
-    """Like ``wait_for(timeout)``, but call `check` at short intervals, if there is one."""
+    """Like ``wait_for(timeout)``, but call `check`, if there is one, after every `CHECK_S` of waiting."""
     if check is None:
         return wait_for(timeout)
     end = inf if timeout is None else monotonic() + timeout

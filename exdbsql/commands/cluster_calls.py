@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
+from copy import copy
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
@@ -36,29 +37,37 @@ if TYPE_CHECKING:
 class SessionWait(Wait):
     """A blocking call, with the session and the role that made it."""
 
-    __slots__ = ("_cancellation", "pid", "role")
+    __slots__ = ("_statement", "pid", "role")
 
-    def __init__(self, session: Any) -> None:
+    def __init__(self, session: Any, is_statement: bool) -> None:
         super().__init__()
         self.pid: int = session.pid
         self.role: str = session.settings.session_user
-        self._cancellation: Cancellation = session.cancellation
+        self._statement: Cancellation | None = session.cancellation if is_statement else None
 
     def check(self) -> None:
-        """Also stop with the session or its statement. Calls of the Python API and schedules are no statements."""
+        """Also raise if the call is a statement that is cancelled or has timed out."""
         super().check()
-        self._cancellation.check()
+        if self._statement is not None:
+            self._statement.check()
 
 
 class NodeCalls:
     """The :class:`~exdbsql.common.interface.ClusterCalls` of one session."""
 
-    __slots__ = ("_database", "_session", "_waiting")
+    __slots__ = ("_database", "_is_statement", "_session", "_waiting")
 
     def __init__(self, database: CommandDatabase, session: CommandSession) -> None:
         self._database = database
         self._session = session
         self._waiting: set[Wait] = set()  # tasks of one loop may have several calls of a connection under way
+        self._is_statement = False
+
+    def for_statement(self) -> NodeCalls:
+        """Return the same calls for an SQL statement. A call of the Python API can run beside a statement."""
+        calls = copy(self)
+        calls._is_statement = True
+        return calls
 
     @property
     def replication(self) -> Replication:
@@ -198,7 +207,8 @@ class NodeCalls:
         self._require_operator("upgrade the cluster")
         if self.replication.is_detached:
             raise ClusterError("a detached node cannot upgrade its cluster")
-        self.replication.wait_member()
+        with self._cancellable() as wait:
+            self.replication.wait_member(wait)
         self.node.require_level(SUPPORTED_LEVEL, "ALTER CLUSTER UPGRADE")
 
     def info(self) -> ClusterInfo:
@@ -310,7 +320,7 @@ class NodeCalls:
 
     @contextmanager
     def _cancellable(self) -> Iterator[Wait]:
-        wait = SessionWait(self._session)
+        wait = SessionWait(self._session, self._is_statement)
         self._waiting.add(wait)
         try:
             yield wait

@@ -24,7 +24,7 @@ def alter_cluster(session: ClusterSession, statement: AlterCluster) -> None:
     Raises:
         Error: the cluster's; see :class:`~exdbsql.dbapi.connection.Connection`.
     """
-    calls = session.cluster
+    calls = session.cluster.for_statement()
     match statement.action:
         case "DETACH":
             calls.detach()

@@ -146,11 +146,11 @@ def run_utility(session: CopyingSession, statement: Control | DdlText) -> Answer
         case Exchange():
             return _exchange(session, statement)
         case Evict(tables, nodes, where, parameters, cascade):
-            return eviction_answer(session.cluster.evict(tables, nodes, where.texts(parameters), cascade))
+            calls = session.cluster.for_statement()
+            return eviction_answer(calls.evict(tables, nodes, where.texts(parameters), cascade))
         case Quarantine(chosen, senders, keep, where, parameters):
-            return quarantine_answer(
-                session.cluster.resolve_quarantined(chosen, senders, keep, where.texts(parameters))
-            )
+            calls = session.cluster.for_statement()
+            return quarantine_answer(calls.resolve_quarantined(chosen, senders, keep, where.texts(parameters)))
         case AlterCluster():
             alter_cluster(session, statement)
             return _done("ALTER CLUSTER")
@@ -365,8 +365,8 @@ def _discard(session: CommandSession, what: str) -> Answer:
 
 
 def _exchange(session: ClusterSession, exchange: Exchange) -> Answer:
-    kind = "SCATTER" if exchange.push else "GATHER"
-    call = session.cluster.scatter if exchange.push else session.cluster.gather
+    calls = session.cluster.for_statement()
+    kind, call = ("SCATTER", calls.scatter) if exchange.push else ("GATHER", calls.gather)
     where = exchange.where.texts(exchange.parameters)
     return exchange_answer(kind, call(exchange.tables, exchange.nodes, exchange.keep or "error", where))
 

@@ -56,6 +56,7 @@ def join_cluster(replication: Replication, engine: Engine, cluster_id: int, wait
             hint="Repeat the lost migrations on that cluster in their original order. "
             "Or add DISCARD LOCAL CHANGES, which moves the data that does not fit to a file.",
         )
+    wait.check()
     replication.detach()
     return replication.attach(None, discard=True, wait=wait, cluster_id=cluster_id)
 

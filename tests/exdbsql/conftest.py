@@ -184,7 +184,7 @@ class ModelNode:
     def can_commit(self) -> bool:
         return self.log.has_quorum and not self.stopped
 
-    def wait_ready(self, timeout: float | None = None) -> None:
+    def wait_ready(self, timeout: float | None = None, wait: object = None) -> None:
         self.require_quorum()
 
     def transaction_status(self, transaction_id: str) -> str:

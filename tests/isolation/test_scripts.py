@@ -122,7 +122,7 @@ class ModelNode:
     def require_level(self, level: int, feature: str) -> None:
         pass
 
-    def wait_ready(self, timeout: float | None = None) -> None:
+    def wait_ready(self, timeout: float | None = None, wait: object = None) -> None:
         pass
 
     def transaction_status(self, transaction_id: str) -> str:

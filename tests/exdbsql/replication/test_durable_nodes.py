@@ -94,7 +94,7 @@ def test_a_node_shows_its_rows_while_it_is_alone(tmp_path: Path) -> None:
 def test_a_write_waits_once_for_the_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     waits: list[float | None] = []
 
-    def wait(node: ClusterNode, timeout: float | None = None) -> None:
+    def wait(node: ClusterNode, timeout: float | None, _: object) -> None:
         waits.append(timeout)
         raise exdb.NoQuorumError("the time is over")
 

@@ -6,7 +6,9 @@ from contextlib import closing, contextmanager
 
 import pytest
 
+from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.host.runtime import Runtime
+from exdbsql.cluster.threads.waits import Wait
 from exdbsql.common.address import Address
 from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.schema.errors import Error
@@ -60,14 +62,17 @@ def test_others_commit_meanwhile_and_a_cancel_aborts_until_the_commit(
         target.execute("INSERT INTO r VALUES (1)")
         target.execute("INSERT INTO x VALUES (-1)")
         assert target.execute("SELECT * FROM x").fetchall() == [(-1,)]
+        cancels, cancel = [], ExchangeCoordinator.cancel
+        monkeypatch.setattr(ExchangeCoordinator, "cancel", lambda *given: cancels.append(cancel(*given)))
         con.cancel()
+        eventually(lambda: cancels)
         if phase == "merging":
             assert running.exception(DEADLINE_S).sqlstate == "57014"
             eventually(lambda: not target.session.engine.exchange._pending)
             running = pool.submit(con.execute, sql)
         resume.set()
         assert running.result(DEADLINE_S).rowcount == 3000
-        if (origin, phase) == (0, "applying"):  # A cancelled SCATTER may not have waited for its target.
+        if (origin, phase) == (0, "applying"):  # A cancelled SCATTER does not wait for its target.
             eventually(lambda: not target.session.engine.exchange._pending)
         assert target.execute("SELECT count(*) FROM x").fetchone() == (3001,)
         assert con.execute("SHOW EXCHANGES").fetchall() == []
@@ -134,15 +139,28 @@ def test_statement_timeout_ends_the_wait_for_the_others_to_stop(tmp_path):
         con.execute("SET statement_timeout = 100")
         with pytest.raises(Error, match="still shutting down") as caught:
             con.execute("ALTER CLUSTER STOP")
-        assert caught.value.sqlstate == "57014"
+        assert (caught.value.sqlstate, caught.value.detail) == TIMED_OUT
 
 
-def test_statement_timeout_does_not_limit_calls_that_are_no_statements(tmp_path):
-    with nodes(tmp_path, (1, 1), SCHEMA) as made:
-        con = made.connect(0)
-        con.execute("INSERT INTO x SELECT generate_series(1, 3000)")
-        con.execute("SET statement_timeout = 1")
-        assert con.scatter(["x"], [1]).total == 3000
+def test_statement_timeout_does_not_limit_a_call_beside_the_statement(tmp_path, monkeypatch):
+    with paused(tmp_path, monkeypatch, "prepare") as (made, pool, resume):
+        con, checks, check = made.connect(0), [], Wait.check
+        running = pool.submit(con.session.cluster.scatter, ["x"], [1])
+        eventually(lambda: made.connect(1).session.engine.exchange._pending)
+        monkeypatch.setattr(Wait, "check", lambda wait: checks.append(check(wait)))
+        time_out(con)
+        con.session.cancellation.statement(eventually, lambda: len(checks) > 1)
+        resume.set()
+        assert running.result(DEADLINE_S).total == 3000
+
+
+def test_a_call_that_is_cancelled_already_does_not_begin(tmp_path):
+    with nodes(tmp_path, (1,), SCHEMA) as made:
+        (wait := Wait()).cancel()
+        for call in (made.node(0).barrier, made.node(0).stop):
+            with pytest.raises(Error, match="due to user request"):
+                call(wait=wait)
+        assert made.connect(0).execute("INSERT INTO r VALUES (1)").rowcount == 1
 
 
 @pytest.mark.parametrize("stop", [lambda con: con.cancel(), time_out])

@@ -167,10 +167,10 @@ def test_a_node_that_has_yet_to_join_waits_before_it_says_that_there_is_no_such_
         assert replication is not None
         wait_member = replication.wait_member
 
-        def listen_and_wait() -> None:
+        def listen_and_wait(*given: object) -> None:
             if 2 not in made.listeners:
                 made.listen(2)
-            wait_member()
+            wait_member(*given)
 
         monkeypatch.setattr(replication, "wait_member", listen_and_wait)
         with pytest.raises(exdb.ProgrammingError, match="syntax"):

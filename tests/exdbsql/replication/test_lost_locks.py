@@ -101,7 +101,7 @@ def test_a_statement_that_is_prepared_before_the_first_quorum_commits(tmp_path, 
         made.crash(0)
         made.start(1)
         con, wait_ready = made.connect(1), made.node(1).wait_ready
-        monkeypatch.setattr(made.node(1), "wait_ready", lambda timeout: waits.set() or wait_ready(timeout))
+        monkeypatch.setattr(made.node(1), "wait_ready", lambda *given: waits.set() or wait_ready(*given))
         writing = pool.submit(write, con)
         assert waits.wait(DEADLINE_S)
         made.start(0)

@@ -141,7 +141,7 @@ def test_a_crash_right_after_setval_repeats_no_key(made, monkeypatch):
     monkeypatch.undo()
     made.start(1)
     wait_ready = made.node(1).wait_ready
-    monkeypatch.setattr(made.node(1), "wait_ready", lambda timeout: wait_ready(0))
+    monkeypatch.setattr(made.node(1), "wait_ready", lambda *_: wait_ready(0))
     with suppress(exdbsql.NoQuorumError):
         insert(made, 1)
     monkeypatch.undo()

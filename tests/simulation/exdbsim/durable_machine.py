@@ -56,7 +56,7 @@ class SimulatedNode:
         if not self.replica.has_quorum():
             raise NoQuorumError(self.replica.quorum_report().text)
 
-    def wait_ready(self, timeout: float | None = None) -> None:
+    def wait_ready(self, timeout: float | None = None, wait: object = None) -> None:
         raise NoQuorumError("the node is not ready")
 
     def transaction_status(self, name: str) -> str:
