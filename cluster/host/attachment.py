@@ -11,6 +11,7 @@ requires consent, because no other node may have these rows. An absent member mu
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 
 from exdbsql.cluster.core.phases import HALTED
 from exdbsql.cluster.host.incarnations import RuntimeFactory, usable
@@ -19,7 +20,7 @@ from exdbsql.cluster.host.runtime import Runtime
 from exdbsql.cluster.parameters import ClusterParams, wrong
 from exdbsql.cluster.replica.machine import CountedMachine
 from exdbsql.cluster.threads.request_queue import Request
-from exdbsql.cluster.threads.waits import Wait
+from exdbsql.cluster.threads.waits import Wait, wait_checking
 from exdbsql.schema.errors import ClusterError, ClusterStoppedError, Error
 
 _POLL_S = 0.1
@@ -140,9 +141,8 @@ class Attachment:
         def find_leader(request: Request) -> None:
             request.settle(self._listener.runtime.status.leader)
 
-        alone_s = 0.0
-        while (timeout is None or alone_s < timeout) and not self._listener.wait_until(is_over, _POLL_S):
-            wait.check()
+        alone_s, wait_for = 0.0, partial(self._listener.wait_until, is_over)
+        while (timeout is None or alone_s < timeout) and not wait_checking(wait_for, _POLL_S, wait.check):
             with suppress(ClusterStoppedError):  # The caller reports why the node has stopped.
                 leader = self._listener.call("attach()", find_leader, detached_too=True, check=wait.check)
                 alone_s = 0.0 if isinstance(leader, int) else alone_s + _POLL_S

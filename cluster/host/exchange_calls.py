@@ -167,7 +167,7 @@ class ExchangeCalls:
 
         def begin(request: Request) -> None:
             begun.append(request)
-            start(self._listener.runtime.coordinator, request)
+            _checked(wait.check, start)(self._listener.runtime.coordinator, request)
 
         def cancel(reason: Error, request: Request) -> None:
             if begun:
@@ -185,7 +185,6 @@ class ExchangeCalls:
             self._running[wait] = call.removesuffix("()").upper(), progress
             with suppress(ClusterError):  # what keeps a node from it is said by the exchange
                 self._wait_everywhere(DEFINED_S if timeout is None else min(timeout, DEFINED_S), nodes, wait.check)
-            wait.check()
             result = self._listener.call(call, begin, timeout, check=pass_on_cancellation)
         except BaseException:
             # After an interrupt or a timeout, the exchange must not commit without its caller.

@@ -349,7 +349,7 @@ class Listener:
     ) -> object:
         """Have the loop do something and wait for its result.
 
-        `check` is called before the action is queued, and at short intervals. Its error ends the wait, but not the action.
+        `check` is called first, and then at short intervals. Its error does not withdraw an action that is queued.
 
         Raises:
             ClusterError: the caller is a callback, nobody listens, or there was no result within `timeout` seconds.

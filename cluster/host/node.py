@@ -414,7 +414,10 @@ class ClusterNode:
     def wait_applied_everywhere(
         self, timeout: float | None = None, among: Iterable[int] | None = None, check: Callable[[], None] | None = None
     ) -> None:
-        """Wait until the active nodes, or those `among` them, have applied what this node has by now or are lost."""
+        """Wait until the active nodes, or those `among` them, have applied what this node has by now or are lost.
+
+        `check` is called at short intervals, and may raise an error.
+        """
 
         def wait(request: Request) -> None:
             self._runtime.wait_applied_everywhere(request.settle, among)
@@ -560,7 +563,7 @@ class ClusterNode:
         Raises:
             ClusterError: not all have within `timeout` seconds. This node goes on waiting, and takes no more commits.
                 Or nobody has called `listen()`.
-            OperationalError: the call was cancelled (57014); the node goes on waiting likewise.
+            OperationalError: the call was cancelled (57014). If it had begun, the node goes on waiting likewise.
         """
         self.refuse_in_callback("stop()")
         self.refuse_if_confined("stop the cluster")

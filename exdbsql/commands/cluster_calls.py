@@ -46,7 +46,7 @@ class SessionWait(Wait):
         self._statement: Cancellation | None = session.cancellation if is_statement else None
 
     def check(self) -> None:
-        """Also raise if the call is a statement that is cancelled or has timed out."""
+        """For a statement, also raise if it is cancelled or has timed out, or if its session has ended."""
         super().check()
         if self._statement is not None:
             self._statement.check()
@@ -64,7 +64,7 @@ class NodeCalls:
         self._is_statement = False
 
     def for_statement(self) -> NodeCalls:
-        """Return the same calls for an SQL statement. A call of the Python API can run beside a statement."""
+        """Return these calls for an SQL statement, whose timeout also ends their waits. `cancel` reaches both."""
         calls = copy(self)
         calls._is_statement = True
         return calls
@@ -323,6 +323,7 @@ class NodeCalls:
         wait = SessionWait(self._session, self._is_statement)
         self._waiting.add(wait)
         try:
+            wait.check()
             yield wait
         finally:
             self._waiting.discard(wait)

@@ -44,6 +44,7 @@ def join_cluster(replication: Replication, engine: Engine, cluster_id: int, wait
 
     Raises:
         ClusterError: a check has failed, and nothing has changed. Later errors are those of `Replication.attach`.
+        OperationalError: the call was cancelled (57014). During the checks, that changes nothing.
     """
     node: ClusterNode = replication.node
     if not node.is_detached:

@@ -7,6 +7,7 @@ from contextlib import closing, contextmanager
 import pytest
 
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
+from exdbsql.cluster.host import exchange_calls
 from exdbsql.cluster.host.runtime import Runtime
 from exdbsql.cluster.threads.waits import Wait
 from exdbsql.common.address import Address
@@ -134,12 +135,21 @@ def test_statement_timeout_ends_the_wait_of_an_exchange_for_the_start(tmp_path, 
 
 
 def test_statement_timeout_ends_the_wait_for_the_others_to_stop(tmp_path):
-    with nodes(tmp_path, (1, 1), SCHEMA) as made:
+    with ThreadPoolExecutor() as pool, nodes(tmp_path, (1, 1), SCHEMA) as made:
+        con, watcher = made.connect(0), made.connect(0)
+        running = pool.submit(con.execute, "ALTER CLUSTER STOP")
+        eventually(lambda: dict(watcher.execute("SHOW CLUSTER").fetchall())["state"] == "stopping")
+        time_out(con)
+        error = running.exception(DEADLINE_S)
+        assert (error.sqlstate, error.detail) == TIMED_OUT and "still shutting down" in error.message
+
+
+def test_a_cancel_ends_the_wait_of_an_exchange_for_a_lagging_node(tmp_path, monkeypatch):
+    with ThreadPoolExecutor() as pool, nodes(tmp_path, (1, 1), SCHEMA) as made:
         con = made.connect(0)
-        con.execute("SET statement_timeout = 100")
-        with pytest.raises(Error, match="still shutting down") as caught:
-            con.execute("ALTER CLUSTER STOP")
-        assert (caught.value.sqlstate, caught.value.detail) == TIMED_OUT
+        monkeypatch.setattr(exchange_calls, "DEFINED_S", 10 * DEADLINE_S)
+        monkeypatch.setattr(Runtime, "wait_applied_everywhere", lambda *_: con.cancel())
+        assert pool.submit(con.execute, "SCATTER x TO 1").exception(DEADLINE_S).sqlstate == "57014"
 
 
 def test_statement_timeout_does_not_limit_a_call_beside_the_statement(tmp_path, monkeypatch):

@@ -108,6 +108,17 @@ def assert_works(chain, readings):
     assert chain.run(SITE, FETCH, PRICES) == [2]
 
 
+def test_a_join_that_is_cancelled_during_its_checks_changes_nothing(chain, monkeypatch):
+    chain.back_up(HUB)
+    chain.everywhere("INSERT INTO setting VALUES (4711)")
+    chain.restore(HUB)
+    with chain.made.connect(SITE) as con, pytest.raises(exdbsql.OperationalError, match="due to user request"):
+        monkeypatch.setattr("exdbsql.replication.joining._misfits", lambda *_: con.cancel() or ())
+        con.execute(f"ALTER CLUSTER JOIN '{chain.made.node(HUB).status().cluster:016x}'")
+    assert not chain.made.node(SITE).is_detached
+    assert (chain.run(SITE, "TABLE setting"), chain.saved()) == ([4711], "")
+
+
 def test_a_site_joins_a_restored_hub(chain, caplog):
     chain.back_up(HUB)
     chain.everywhere("INSERT INTO setting VALUES (4711)")
