@@ -83,8 +83,9 @@ class _Run:
         if isinstance(statement, AlterTable) and statement.name in before.tables:
             ids.add(before.tables[statement.name].id)
         self.touched |= ids
-        if any(stores[one].kind is TableKind.DISTRIBUTED for one in ids if one in stores):
-            complete_installation(self.database)
+        for store in filter(None, map(stores.get, sorted(ids))):
+            if store.kind is TableKind.DISTRIBUTED:
+                complete_installation(self.database, store)
         tables = {table.name: table for table in map(made.table_by_id, ids) if table is not None}
         for _, table in sorted(tables.items()):  # in the same order on every node
             old = before.table_by_id(table.id)

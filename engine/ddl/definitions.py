@@ -48,6 +48,9 @@ class Installer(Protocol):
     def is_installing(self) -> bool:
         """Whether tables hold rows that are not visible yet, or lack the dots of a large commit."""
 
+    def installation_uses(self, store: StoredTable) -> bool:
+        """Whether the remaining rows and dots belong to this table, or were checked against it."""
+
     def complete_installation(self) -> None:
         """Install the remaining rows and dots, and make all visible."""
 
@@ -199,10 +202,10 @@ def _taken_over(database: SchemaOwner, made: Dictionary, table: Table) -> Stored
     return anew
 
 
-def complete_installation(database: SchemaOwner) -> None:
-    """Complete a large exchange and the dots of large commits, before a DISTRIBUTED table changes."""
+def complete_installation(database: SchemaOwner, store: StoredTable | None = None) -> None:
+    """Complete a large exchange and the dots of large commits, before this DISTRIBUTED table or any one changes."""
     installer: Installer | None = getattr(database, "exchange", None)
-    if installer is not None and installer.is_installing:
+    if installer is not None and installer.is_installing and (store is None or installer.installation_uses(store)):
         installer.complete_installation()
 
 

@@ -60,7 +60,7 @@ def prepare_schema_change(
     for table_id in touched:
         old, table = database.tables_by_id.get(table_id), made.table_by_id(table_id)
         if old is not None and old.kind is TableKind.DISTRIBUTED:
-            complete_installation(database)
+            complete_installation(database, old)
         if table is None:
             schema_change.stores = schema_change.stores.without([table_id])
         elif old is None:

@@ -464,6 +464,12 @@ class Exchange:
         installation = self._installation
         return bool(self._database.late_dots.runs) or (installation is not None and not installation.is_done)
 
+    def installation_uses(self, store: StoredTable) -> bool:
+        """Whether the remaining rows and dots belong to this table, or were checked against it."""
+        if any(dots is store.distributed for dots, _, _ in self._database.late_dots.runs):
+            return True
+        return self._installation is not None and self._installation.uses(store)
+
     def complete_installation(self) -> None:
         """Run the rest of an installation now. The caller holds the commit lock."""
         while self._database.record_late_dots():

@@ -82,6 +82,11 @@ class Installation:
             self._failure = error
             raise
 
+    def uses(self, store: StoredTable) -> bool:
+        """Whether the exchange changes a table, or was checked against it."""
+        pending = self._pending
+        return store in pending.incoming or store in pending.reserved_in or store in pending.watched
+
     def complete(self) -> None:
         """Take the remaining steps."""
         while self.step() is not None:

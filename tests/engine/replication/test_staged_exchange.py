@@ -194,12 +194,18 @@ def test_a_failure_in_a_late_piece_leaves_nothing(pair, sql, sqlstate, index):
     ("ddl", "completes"),
     [
         ("CREATE TABLE other (id int)", False),
+        ("ALTER TABLE apart ADD COLUMN more int DEFAULT 7", False),
+        ("DROP TABLE apart", False),
+        ("ALTER TABLE related ADD COLUMN more int", True),
         ("ALTER TABLE parent ADD COLUMN more int DEFAULT 7", True),
         ("CREATE INDEX ON child (parent)", True),
     ],
 )
-def test_ddl_completes_an_installation_only_if_it_changes_distributed_tables(pair, ddl, completes):
+def test_ddl_completes_an_installation_only_if_it_changes_one_of_its_tables(pair, ddl, completes):
     source, target = pair
+    for node in pair:
+        node.con.execute("CREATE DISTRIBUTED TABLE apart AS SELECT 1 AS id")
+        node.con.execute("CREATE DISTRIBUTED TABLE related (id int REFERENCES parent)")
     change_much(source)
     steps = target.pull(source)
     run_until_installed(target, steps, 15)
