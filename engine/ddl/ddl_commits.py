@@ -31,7 +31,7 @@ from exdbsql.engine.ddl.schema_change import prepare_schema_change
 from exdbsql.engine.ddl.stores import as_unlogged, has_new_index_keys
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.tables.commit_dots import StoreDots, new_dots
+from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import certification, commits, constraints
 from exdbsql.engine.txn.catalogs import PrivateCatalog
@@ -127,7 +127,7 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
         _check_rows(database, schema_change, placed, transaction, transaction)
         database.check_rewrite(schema_change.dropped, schema_change.added, placed)
         predecessors = {new: old for old, (new, _) in schema_change.rebuilt_tables.items()}
-        dots = new_dots(database.origin, placed, database.clock_us(), database.has_level_4, predecessors)
+        dots = database.new_dots(placed, database.clock_us(), predecessors)
         redo, version = database.redo, -1
         is_written, builds = redo is None, transaction.builds
         role = transaction.given_values.session_user

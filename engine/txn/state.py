@@ -6,7 +6,7 @@ position it saw. A standalone database never advances the position.
 """
 
 from abc import abstractmethod
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from time import monotonic
 from typing import Final
@@ -311,8 +311,7 @@ class EngineState:
             dots = ()
             for store, _ in changes:
                 if store.distributed is not None:
-                    time_us = self.clock_us() if time_us is None else time_us
-                    dots = new_dots(self.origin, changes, time_us, self.has_level_4)
+                    dots = self.new_dots(changes, self.clock_us() if time_us is None else time_us)
                     break
         recorded = None
         if self.history.is_recording:
@@ -367,6 +366,16 @@ class EngineState:
                 store.check()
         if self.unpruned:
             self._prune_if_worthwhile()
+
+    def new_dots(
+        self, changes: Changes, time_us: int, predecessors: Mapping[StoredTable, StoredTable] | None = None
+    ) -> list[StoreDots]:
+        """Call `commit_dots.new_dots` for this node, after recording the late dots that the changes build on."""
+        late = self.late_dots
+        if late.runs and any(late.precede(store.distributed, writes) for store, writes in changes):
+            while self.record_late_dots():
+                pass
+        return new_dots(self.origin, changes, time_us, self.has_level_4, predecessors)
 
     def record_late_dots(self) -> int:
         """Take a step of `LateDots` under the commit lock, and return its cost."""

@@ -1,4 +1,7 @@
-"""Commits, exchanges, DDL and checkpoints between the steps of `LateDots` leave the dots that a replay gives."""
+"""Commits, exchanges, DDL and checkpoints between the steps of `LateDots` leave the same dots.
+
+They are compared with a replay, and with a twin that records all dots at once.
+"""
 
 import shutil
 from contextlib import closing
@@ -14,19 +17,24 @@ from exdbsql.engine.txn.large import late_dots
 
 pytestmark = pytest.mark.rocksdb
 
+COUNTERS = "WITH (counters = 'n')"
+
 
 @pytest.fixture(autouse=True)
 def small_steps(monkeypatch):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk"))
     monkeypatch.setattr(late_dots, "STEP_DOTS", 3)
+    monkeypatch.setattr(late_dots, "STEP_TALLIES", 3)
 
 
-def commit(engine, rng, size):
-    store, low = engine.tables["t"], rng.randrange(40)
-    writes = SpilledWrites(engine.disk, store) if size > 2 else {}
+def commit(engines, rng, size):
+    low = rng.randrange(40)
     rows = {key: (key, rng.randrange(99)) if rng.random() < 0.6 else None for key in range(low, low + size)}
-    writes.update(rows)
-    engine.publish([(store, writes)], 0)
+    for engine in engines:
+        store = engine.tables["t"]
+        writes = SpilledWrites(engine.disk, store) if size > 2 else {}
+        writes.update(rows)
+        engine.publish([(store, writes)], 0)
 
 
 def state(engine):
@@ -35,42 +43,52 @@ def state(engine):
     return dict(dots.items()), dots.vector
 
 
-def run_seed(folder, seed):
+def run_seed(folder, seed, options):
     rng = Random(seed)
-    with closing(exdbsql.connect(folder / f"{seed}")) as con:
-        con.autocommit, engine = True, con.session.engine
-        con.execute("CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, n int)")
+    with closing(exdbsql.connect(folder / f"{seed}")) as con, closing(exdbsql.connect(folder / f"{seed}t")) as twin:
+        con.autocommit = twin.autocommit = True
+        engine, twin.session.engine.origin = con.session.engine, con.session.engine.origin
+        for one in (con, twin):
+            one.execute(f"CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, n int NOT NULL) {options}")
         engine.late_dots.committers.add(con)
         for turn in range(24):
-            commit(engine, rng, rng.choice((1, 2, 12)))
+            commit((engine, twin.session.engine), rng, rng.choice((1, 2, 12)))
             for _ in range(rng.randrange(3)):
                 engine.record_late_dots()
             if turn == 6 and seed % 2:
                 con.session._database.storage.write_checkpoint()
             elif turn == 9 and seed % 3 == 0:
-                con.execute("ALTER TABLE t ALTER n TYPE bigint")
+                for one in (con, twin):
+                    one.execute("ALTER TABLE t ALTER n TYPE bigint")
             elif turn == 14:
                 pieces = filter(None, engine.exchange.read_changes({"t": {}}))
                 shipped = {key: tuple(dot) for piece in pieces for key, _, *dot in piece.changes}
                 assert shipped == state(engine)[0]
-        con.execute("INSERT INTO t VALUES (-1)")
+        for one in (con, twin):
+            one.execute("INSERT INTO t VALUES (-1, 0)")
         shutil.copytree(folder / f"{seed}", folder / f"{seed}b", ignore=shutil.ignore_patterns(engine.disk.folder.name))
         with closing(exdbsql.connect(folder / f"{seed}b")) as again:
-            assert state(again.session.engine) == state(engine)
+            assert state(again.session.engine) == state(engine) == state(twin.session.engine)
 
 
 @pytest.mark.parametrize("seeds", [range(3), pytest.param(range(3, 40), marks=pytest.mark.soak)])
-def test_late_dots_equal_those_of_a_replay(tmp_path, seeds):
+@pytest.mark.parametrize("options", ["", COUNTERS])
+def test_late_dots_equal_those_of_a_replay(tmp_path, seeds, options):
     for seed in seeds:
-        run_seed(tmp_path, seed)
+        run_seed(tmp_path, seed, options)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("owner", "name", "result"),
-    [(late_dots, "covers", True), (late_dots.LateDots, "_used_counters", 1), (Exchange, "_cost_of_waiting", 0)],
+    ("owner", "name", "result", "options"),
+    [
+        (late_dots, "covers", True, ""),
+        (late_dots.LateDots, "_used_counters", 1, ""),
+        (Exchange, "_cost_of_waiting", 0, ""),
+        (late_dots.LateDots, "precede", False, COUNTERS),
+    ],
 )
-def test_a_bug_is_found(tmp_path, monkeypatch, owner, name, result):
+def test_a_bug_is_found(tmp_path, monkeypatch, owner, name, result, options):
     monkeypatch.setattr(owner, name, lambda *_: result)
     with pytest.raises(AssertionError):
-        test_late_dots_equal_those_of_a_replay(tmp_path, range(10))
+        test_late_dots_equal_those_of_a_replay(tmp_path, range(10), options)

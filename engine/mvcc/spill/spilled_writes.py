@@ -26,6 +26,7 @@ from exdbsql.engine.mvcc.base.keys import value_reader
 from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
 from exdbsql.engine.mvcc.base.sorted_set import Bound
 from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.tallies import Counters
 from exdbsql.engine.mvcc.encoding import conflicts
 from exdbsql.engine.mvcc.encoding.entry_keys import END, encode_bounds, encode_parts, encode_value, find_values
 from exdbsql.engine.mvcc.encoding.key_sample import KeySample
@@ -81,6 +82,7 @@ class SpilledWrites(LargeWrites):
         originals: the same writes as Python objects, in the order for their table, if they were spilled only for the commit.
         staged: the `StagedBatch` that a rehearsal has prepared for the commit, or None.
         proofs: the checks of the commit that it has made, by subject, and the batch for a table in memory.
+        edits: the result of the check whose subject is `Counters`.
         claim_hashes: by the name of an index; see :mod:`exdbsql.engine.txn.claims`.
         rejected: for each check that has failed on the origin, the rows that the origin examines first.
         open_generation: the first step of their application, once their commit has decided on it.
@@ -102,6 +104,7 @@ class SpilledWrites(LargeWrites):
         self._form: tuple[bytes, tuple[int, ...]] | None = None
         self._entries: list[SpilledEntries] = []
         self.proofs: dict[object, Proof | None] = {}
+        self.edits = bytearray()
         self.claim_hashes: Mapping[str, Any] = {}
         self.rejected: dict[object, Writes] = {}
         self._read_by: WeakKeyDictionary[Index, None] = WeakKeyDictionary()  # shared with the copies
@@ -402,6 +405,9 @@ class SpilledWrites(LargeWrites):
         """Whether a check is known to pass. The caller holds the commit lock."""
         proof = self.proofs.get(subject)
         return proof is not None and proof.holds(self)
+
+    def proven_edits(self) -> bytes | None:
+        return bytes(self.edits) if self.is_proven(Counters) else None
 
     def forget_proofs(self) -> None:
         """Stop following other commits, and free the proofs. Their subjects still tell which checks were made."""

@@ -7,6 +7,7 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots import version_vectors
 from exdbsql.engine.mvcc.dots.tallies import Counters
 from exdbsql.engine.mvcc.dots.version_vectors import DotRun, KeyDots, commit_lineage
+from exdbsql.engine.mvcc.tables.overlay import LargeWrites
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.changes.relabelling import former_keys
 from exdbsql.schema.distribution.hybrid_clock import next_counter
@@ -63,6 +64,11 @@ def dot_run(store: StoredTable, origin: int, first: int, writes: Mapping[Key, Ro
     """Return the dots of a large commit. Ask before its writes are applied."""
     if not store.definition.counters:
         return DotRun(origin, first, writes, lineage)
-    counters = Counters(store.definition)
-    edits = bytes(counters.is_edit(store.newest(key), row) for key, row in writes.items())
-    return DotRun(origin, first, writes, counters=counters, edits=edits)
+    edits = writes.proven_edits() if isinstance(writes, LargeWrites) else None
+    return DotRun(origin, first, writes, counters=Counters(store.definition), edits=edits or edits_of(store, writes))
+
+
+def edits_of(store: StoredTable, writes: Mapping[Key, Row | None]) -> bytes:
+    """Return `DotRun.edits` for writes that are not applied yet."""
+    is_edit = Counters(store.definition).is_edit
+    return bytes(is_edit(store.newest(key), row) for key, row in writes.items())

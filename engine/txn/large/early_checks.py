@@ -1,6 +1,6 @@
 """The checks of a commit with spilled writes that its rehearsal proves (:mod:`.proofs`)."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import closing
 from functools import partial
 from itertools import groupby, repeat
@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING, Final
 from exdbsql.engine.builds.builder import Rehearsal
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.mvcc.base.reservations import Reservations, SpilledReservations
+from exdbsql.engine.mvcc.dots.tallies import Counters
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.commit_dots import edits_of
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import Writes
@@ -55,6 +57,8 @@ def check_ahead(
                 if index.unique or isinstance(index, ExclusionIndex):
                     rehearsal.run(subject, len(writes), writes.build_entries(index))
                 checks.append(_index_check(store, index, writes, known.passed_at))
+            if store.definition.counters:
+                checks.append(_edits_check(store, writes))
             if known.reserves and store.kind is not REPLICATED:
                 writes.proofs.pop(store.reserved, None)  # All tables must share `reserved`.
                 checks += _reservation_checks(links, store, written, known.waivers, reserved)
@@ -77,6 +81,23 @@ def _conflict_check(store: StoredTable, snapshot: int) -> Check:
         lambda writes, _, former: not writes.held(former),
         snapshot,
     )
+
+
+def _edits_check(store: StoredTable, writes: SpilledWrites) -> Check:
+    """`writes.edits` tells which writes change more than the counters of their rows.
+
+    It follows no table, because the commit fails if another one has changed such a row.
+    """
+
+    def batches() -> Generator[Writes, None, None]:
+        writes.edits = bytearray()
+        yield from in_steps(iter(writes.items()), _LOOKUPS_PER_STEP)
+
+    def accepts(batch: Writes) -> bool:
+        writes.edits += edits_of(store, batch)
+        return True
+
+    return Check(Counters, (), accepts, lambda *_: True, batches=batches())
 
 
 def _index_check(store: StoredTable, index: Index, writes: SpilledWrites, passed_at: int) -> Check:

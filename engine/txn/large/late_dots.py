@@ -1,21 +1,24 @@
 """Records the dots of large commits after their rows have become visible, with other commits between the steps.
 
-The commit only advances the vector. A later local commit may give a row a dot first, which then stays. Any other use of
-the dots must wait for the steps or take them, as during the installation of an exchange.
+The commit only advances the vector. A later local commit may give a row a dot first, which then stays. That does not
+apply to a row with counters, whose new totals build on the former ones. Any other use of the dots must wait for the steps
+or take them, as during the installation of an exchange.
 """
 
 from collections import deque
 from collections.abc import Iterator
 from itertools import islice
-from typing import Final
+from typing import Final, cast
 
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.dots.version_vectors import DotRun, Dots, KeyDots, covers
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.types.codec import unpack_tuples
 
 STEP_DOTS: Final = 500
+STEP_TALLIES: Final = 128
 
 
 class LateDots:
@@ -33,8 +36,8 @@ class LateDots:
         self._is_assigning = False
 
     def record(self, dots: Dots, made: KeyDots | DotRun) -> None:
-        """Like `Dots.record`. The totals of counters cannot wait, because the next commit adds to them."""
-        if not (isinstance(made, DotRun) and made.counters is None and (self.committers or self.runs)):
+        """Like `Dots.record`."""
+        if not (isinstance(made, DotRun) and (self.committers or self.runs)):
             dots.record(made)
         elif used := self._used_counters(dots, made):
             self.runs.append((dots, made, dict(dots.vector)))
@@ -48,6 +51,13 @@ class LateDots:
                 return len(run.writes) - unused
         return run.writes.row_count
 
+    def precede(self, dots: Dots | None, writes: Writes) -> bool:
+        """Whether new dots for these writes need totals that are not recorded yet. Large writes queue behind them."""
+        return isinstance(writes, dict) and any(
+            table is dots and run.counters and cast(SpilledWrites, run.writes).held(writes)
+            for table, run, _ in self.runs
+        )
+
     def count(self, dots: Dots) -> int:
         """Return an upper bound for the unrecorded dots of a table."""
         return sum(len(run.writes) for table, run, _ in self.runs if table is dots)
@@ -60,7 +70,7 @@ class LateDots:
         rest, self._rest = self._rest or dots.listed(run), None
         if self._is_assigning:  # The last step was interrupted.
             dots.storage.repair()
-        if made := dict(islice(rest, STEP_DOTS)):
+        if made := dict(islice(rest, STEP_TALLIES if run.counters else STEP_DOTS)):
             present = zip(made, dots.get_many(list(made)), strict=True)
             keys = [key for key, dot in present if dot is None or covers(before, dot)]
             self._is_assigning = True

@@ -1,5 +1,6 @@
 """Counter columns. Node 0 is the hub."""
 
+import shutil
 from contextlib import closing
 from decimal import Decimal
 
@@ -9,6 +10,8 @@ from confined_network import ConfinedNetwork
 
 import exdbsql
 from exdbsql.engine.mvcc.dots.tallies import Tally, Total
+from exdbsql.engine.mvcc.tables import commit_dots
+from exdbsql.engine.mvcc.tables.commit_dots import edits_of
 from exdbsql.engine.placement import settings
 from exdbsql.engine.replication.counter_merge import with_own_totals
 from exdbsql.schema.errors import ProtocolError
@@ -248,6 +251,65 @@ def test_durable_nodes_with_large_commits_migrations_and_overflow(tmp_path, monk
         )
         rows = run(site, "TABLE t LIMIT 0; SCATTER t TO 0; GATHER t FROM 0; TABLE t ORDER BY id LIMIT 2")
         assert rows == [(1, Decimal("20005.0")), (2, Decimal("40005.0"))]
+
+
+def assert_totals_are_late(con, monkeypatch, script):
+    """Run a large transaction whose last step neither compares its rows nor records their totals."""
+    with monkeypatch.context() as patched:
+        patched.setattr("exdbsql.engine.mvcc.tables.commit_dots.edits_of", None)
+        patched.setattr("exdbsql.engine.mvcc.dots.version_vectors.Dots.record", None)
+        run(con, f"BEGIN; {script}; COMMIT")
+
+
+def dots_of(con):
+    dots = con.session.engine.tables["t"].distributed
+    return dict(dots.items()), dots.vector
+
+
+LARGE_CHANGES = (
+    "INSERT INTO t SELECT generate_series(1, 600), 'a', 10",
+    f"{SELL}; {RENAME} WHERE id % 3 = 0; {DELETE} WHERE id % 7 = 0",
+    f"ALTER TABLE t ADD more int; {SELL} WHERE id < 200; UPDATE t SET more = 1 WHERE id % 5 = 0",
+    f"ALTER TABLE t ALTER n TYPE bigint; {SELL}; {RENAME} WHERE id % 2 = 0",
+)
+
+
+@pytest.mark.parametrize("storage", ["memory", pytest.param("disk", marks=pytest.mark.rocksdb)])
+def test_a_large_commit_records_the_totals_of_its_replay_in_steps(tmp_path, monkeypatch, storage):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(storage))
+    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 20)
+    with closing(exdbsql.connect(tmp_path / "live")) as con:
+        con.autocommit, engine = True, con.session.engine
+        monkeypatch.setattr(engine, "has_other_writers", lambda: True)
+        con.execute(TABLE.format("int", ""))
+        for number, script in enumerate(LARGE_CHANGES):
+            assert_totals_are_late(con, monkeypatch, script)
+            copy = shutil.copytree(
+                tmp_path / "live", tmp_path / f"{number}", ignore=lambda *_: [engine.disk.folder.name]
+            )
+            with closing(exdbsql.connect(copy)) as replayed:
+                assert dots_of(replayed) == dots_of(con)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("storage", ["memory", pytest.param("disk", marks=pytest.mark.rocksdb)])
+def test_a_node_finds_the_same_edits_ahead_as_in_its_commit(tmp_path, monkeypatch, storage):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(storage))
+    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 20)
+    matches, dot_run = [], commit_dots.dot_run
+
+    def compared(store, origin, first, writes, lineage):
+        matches.append(writes.proven_edits() == edits_of(store, writes))
+        return dot_run(store, origin, first, writes, lineage)
+
+    with nodes(tmp_path, (1, 0), TABLE.format("int", ""), is_disk=True) as made:
+        run(made.connect(0), "ALTER CLUSTER UPGRADE")
+        monkeypatch.setattr(commit_dots, "dot_run", compared)
+        for script in LARGE_CHANGES:
+            assert_totals_are_late(made.connect(0), monkeypatch, script)
+        assert matches == [True] * len(LARGE_CHANGES)
+        rows = run(made.connect(0), "SCATTER t TO 1; TABLE t ORDER BY id")
+        assert run(made.connect(1), "TABLE t ORDER BY id") == rows
 
 
 @pytest.mark.sampled
