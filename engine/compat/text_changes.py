@@ -50,8 +50,10 @@ def prepare_statements(
         DdlNotSupportedError: `in_log`, and the outcome depends on rows that other nodes do not have.
     """
     run = _Run(database, SchemaChange(database.dictionary, database.tables_by_id, []), written, in_log)
+    if len(statements := list(statements)) > 1:  # A later completion would outdate the versions of new tables.
+        complete_installation(database)
     try:
-        for statement in list(statements):
+        for statement in statements:
             for step, made in single_steps(run.change.made, statement):
                 run.step(step, made)
     except RecursionError:
@@ -83,9 +85,8 @@ class _Run:
         if isinstance(statement, AlterTable) and statement.name in before.tables:
             ids.add(before.tables[statement.name].id)
         self.touched |= ids
-        for store in filter(None, map(stores.get, sorted(ids))):
-            if store.kind is TableKind.DISTRIBUTED:
-                complete_installation(self.database, store)
+        if any(stores[one].kind is TableKind.DISTRIBUTED for one in ids if one in stores):
+            complete_installation(self.database)
         tables = {table.name: table for table in map(made.table_by_id, ids) if table is not None}
         for _, table in sorted(tables.items()):  # in the same order on every node
             old = before.table_by_id(table.id)

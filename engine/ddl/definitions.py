@@ -6,7 +6,7 @@ transactions keep reading the tables and indexes that they hold. One that wrote 
 commit, unless it can follow the change (:mod:`exdbsql.engine.ddl.remote_ddl`).
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import field, replace
 from typing import Protocol
 
@@ -48,8 +48,8 @@ class Installer(Protocol):
     def is_installing(self) -> bool:
         """Whether tables hold rows that are not visible yet, or lack the dots of a large commit."""
 
-    def installation_uses(self, store: StoredTable) -> bool:
-        """Whether the remaining rows and dots belong to this table, or were checked against it."""
+    def installs_into(self, store: StoredTable) -> bool:
+        """Whether a table awaits the end of an exchange, or the dots of a large commit."""
 
     def complete_installation(self) -> None:
         """Install the remaining rows and dots, and make all visible."""
@@ -202,11 +202,29 @@ def _taken_over(database: SchemaOwner, made: Dictionary, table: Table) -> Stored
     return anew
 
 
-def complete_installation(database: SchemaOwner, store: StoredTable | None = None) -> None:
-    """Complete a large exchange and the dots of large commits, before this DISTRIBUTED table or any one changes."""
+def complete_installation(database: SchemaOwner) -> None:
+    """Complete a large exchange and the dots of large commits, before a DISTRIBUTED table changes."""
     installer: Installer | None = getattr(database, "exchange", None)
-    if installer is not None and installer.is_installing and (store is None or installer.installation_uses(store)):
+    if installer is not None and installer.is_installing:
         installer.complete_installation()
+
+
+def complete_installation_for(database: SchemaOwner, made: Dictionary, touched: Iterable[int]) -> None:
+    """Like `complete_installation`, if the DDL affects its tables or could check a foreign key against them.
+
+    Call it before building any table, because it advances the version.
+    """
+    installer: Installer | None = getattr(database, "exchange", None)
+    if installer is None or not installer.is_installing:
+        return
+    for store in map(database.tables_by_id.get, touched):
+        if store is not None and store.kind is TableKind.DISTRIBUTED:
+            table, links = made.table_by_id(store.definition.id), database.links
+            references = *links.outgoing.get(store, ()), *links.incoming.get(store, ())
+            related = store, *(other for one in references for other in (one.child, *one.parent_stores))
+            changes_keys = table is not None and table.foreign_keys != store.definition.foreign_keys
+            if changes_keys or any(map(installer.installs_into, related)):
+                installer.complete_installation()
 
 
 def install_schema_change(

@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl.column_ids import with_column_ids
-from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, complete_installation
+from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, complete_installation_for
 from exdbsql.engine.ddl.layouts import layouts_after
 from exdbsql.engine.ddl.node_local_rows import carry_dots
 from exdbsql.engine.ddl.stores import Verifies, altered_store, indexes_for, new_store
@@ -20,7 +20,7 @@ from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import apply_delta
 from exdbsql.schema.model.layouts import NO_LAYOUTS
-from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.model.table import Table
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.threads.decimal_context import in_own_context
 
@@ -57,10 +57,9 @@ def prepare_schema_change(
     layouts = layouts_after(database.dictionary, made, resolved, touched) if database.records_layouts else NO_LAYOUTS
     made = with_column_ids(database.dictionary, replace(made, layouts=layouts), changes, touched)
     schema_change = SchemaChange(made, database.tables_by_id, touched, sequences=sequences, ids=ids)
+    complete_installation_for(database, made, touched)
     for table_id in touched:
         old, table = database.tables_by_id.get(table_id), made.table_by_id(table_id)
-        if old is not None and old.kind is TableKind.DISTRIBUTED:
-            complete_installation(database, old)
         if table is None:
             schema_change.stores = schema_change.stores.without([table_id])
         elif old is None:

@@ -38,7 +38,7 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.version_vectors import DotRun, Dots
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
+from exdbsql.engine.mvcc.tables.commit_dots import LoggedRuns, StoreDots
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.knowledge import Knowledge, merged
 from exdbsql.schema.errors import OperationalError
@@ -265,6 +265,11 @@ def dots_to_wire(database: LoggedDatabase, dots: Sequence[StoreDots]) -> list[An
         for store, made in dots
         if made and store.distributed is not None
     ]
+
+
+def runs_from_wire(dots: Sequence[Any]) -> LoggedRuns:
+    """Return the runs among the result of `dots_to_wire`."""
+    return {one: (parts[0], parts[1], parts[2] if parts[2:] else 0) for one, *parts in dots if len(parts) > 1}
 
 
 def merges_to_wire(merges: Sequence[Merge]) -> list[Any]:

@@ -464,11 +464,10 @@ class Exchange:
         installation = self._installation
         return bool(self._database.late_dots.runs) or (installation is not None and not installation.is_done)
 
-    def installation_uses(self, store: StoredTable) -> bool:
-        """Whether the remaining rows and dots belong to this table, or were checked against it."""
-        if any(dots is store.distributed for dots, _, _ in self._database.late_dots.runs):
-            return True
-        return self._installation is not None and self._installation.uses(store)
+    def installs_into(self, store: StoredTable) -> bool:
+        """Whether a table awaits the end of an exchange, or the dots of a large commit."""
+        is_late = any(dots is store.distributed for dots, _, _ in self._database.late_dots.runs)
+        return is_late or (self._installation is not None and self._installation.includes(store))
 
     def complete_installation(self) -> None:
         """Run the rest of an installation now. The caller holds the commit lock."""

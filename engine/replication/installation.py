@@ -82,10 +82,9 @@ class Installation:
             self._failure = error
             raise
 
-    def uses(self, store: StoredTable) -> bool:
-        """Whether the exchange changes a table, or was checked against it."""
-        pending = self._pending
-        return store in pending.incoming or store in pending.reserved_in or store in pending.watched
+    def includes(self, store: StoredTable) -> bool:
+        """Whether the exchange changes the rows or the knowledge of a table."""
+        return store in self._pending.incoming
 
     def complete(self) -> None:
         """Take the remaining steps."""

@@ -25,7 +25,7 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.staged_batch import apply_spilled, batch_in_memory
 from exdbsql.engine.mvcc.subjects import subject_of
 from exdbsql.engine.mvcc.tables.catalog import Definitions, table_of
-from exdbsql.engine.mvcc.tables.commit_dots import StoreDots, new_dots
+from exdbsql.engine.mvcc.tables.commit_dots import LoggedRuns, StoreDots, as_logged, new_dots
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.row_counts import RowCountsByDatabase
 from exdbsql.engine.mvcc.tables.row_ids import RowIds
@@ -109,6 +109,7 @@ class EngineState:
         is_site: whether this is a hub_only node, which keeps no history for the cluster's slots.
         sends_keys: whether the cluster's feature level lets entries carry index keys and the origins of moved rows.
         rehearsals: the running and finished rehearsals of pending commits, by key.
+        logged_runs: during a node's recovery, the dots that its large commits had, by the position of their entry.
         recent: the changes committed while a SERIALIZABLE transaction was open.
         pending_reads: prepared SERIALIZABLE commits that read LOCAL or DISTRIBUTED tables.
         redo: logs changes before they are published; None if the database is not durable.
@@ -182,6 +183,7 @@ class EngineState:
         self.installing: frozenset[StoredTable] = frozenset()
         self.advance_installation: Callable[[], object] = lambda: None
         self.late_dots = LateDots()
+        self.logged_runs: dict[int, LoggedRuns] = {}
         self.state_replaced_at = 0
         self.is_debug = debug
         self.prune_wanted = False
@@ -312,6 +314,8 @@ class EngineState:
             for store, _ in changes:
                 if store.distributed is not None:
                     dots = self.new_dots(changes, self.clock_us() if time_us is None else time_us)
+                    if position > self.head[1] and position in self.logged_runs:
+                        dots = as_logged(dots, self.logged_runs.pop(position))
                     break
         recorded = None
         if self.history.is_recording:
@@ -372,9 +376,10 @@ class EngineState:
     ) -> list[StoreDots]:
         """Call `commit_dots.new_dots` for this node, after recording the late dots that the changes build on."""
         late = self.late_dots
-        if late.runs and any(late.precede(store.distributed, writes) for store, writes in changes):
-            while self.record_late_dots():
-                pass
+        while late.runs and any(late.has_totals_for(store.distributed, writes) for store, writes in changes):
+            first = late.runs[0]
+            while late.runs and late.runs[0] is first:
+                self.record_late_dots()
         return new_dots(self.origin, changes, time_us, self.has_level_4, predecessors)
 
     def record_late_dots(self) -> int:

@@ -20,7 +20,7 @@ from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.durability.logged_parts import LoggedParts, Parts
 from exdbsql.engine.durability.progress import CHECKING, LOADING, READING, REPLAYING, RecoveryProgress
 from exdbsql.engine.durability.replay import Replay
-from exdbsql.engine.log.redo import Redo, read
+from exdbsql.engine.log.redo import Redo, read, runs_from_wire
 from exdbsql.engine.log.unapplied import cannot_apply
 from exdbsql.engine.log.wal import GAP, LogReader, WriteAheadLog
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -193,11 +193,16 @@ class NodeRecovery:
 
     def _saves(self) -> Iterator[Save]:
         """What was saved since; everything else goes to `_own`. Saves after a gap are unusable."""
+        rows_position = -1
         for packed in self.progress.follow(READING, self._log.records(), self._log_bytes):
             if packed == GAP:
                 self._gap = self._gap or (self._own.total, self._own.position)
             elif (record := read(packed))[0] != "save":
                 self._own.append(record[1], packed)
+                if record[0] in ("row", "rows") and record[1] != rows_position and self._gap is None:
+                    rows_position = record[1]  # Only the first commit at a position can belong to its entry.
+                    if record[0] == "rows" and (runs := runs_from_wire(record[3])):
+                        self._engine.logged_runs[rows_position] = runs
             elif self._gap is None:
                 yield read_save(record)
 
@@ -242,6 +247,7 @@ class NodeRecovery:
     def finish(self) -> None:
         """End the replay. A damaged node begins no transaction until it is repaired."""
         self.progress.finish()
+        self._engine.logged_runs.clear()
         self._log.on_gap, self._head_piece = None, b""
         if self.damage.reason or self._engine.unreadable:
             if self._former_changes:

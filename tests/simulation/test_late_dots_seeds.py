@@ -85,7 +85,7 @@ def test_late_dots_equal_those_of_a_replay(tmp_path, seeds, options):
         (late_dots, "covers", True, ""),
         (late_dots.LateDots, "_used_counters", 1, ""),
         (Exchange, "_cost_of_waiting", 0, ""),
-        (late_dots.LateDots, "precede", False, COUNTERS),
+        (late_dots.LateDots, "has_totals_for", False, COUNTERS),
     ],
 )
 def test_a_bug_is_found(tmp_path, monkeypatch, owner, name, result, options):

@@ -82,7 +82,7 @@ class SpilledWrites(LargeWrites):
         originals: the same writes as Python objects, in the order for their table, if they were spilled only for the commit.
         staged: the `StagedBatch` that a rehearsal has prepared for the commit, or None.
         proofs: the checks of the commit that it has made, by subject, and the batch for a table in memory.
-        edits: the result of the check whose subject is `Counters`.
+        edits: `DotRun.edits`, valid while ``is_proven(Counters)``.
         claim_hashes: by the name of an index; see :mod:`exdbsql.engine.txn.claims`.
         rejected: for each check that has failed on the origin, the rows that the origin examines first.
         open_generation: the first step of their application, once their commit has decided on it.
@@ -418,7 +418,7 @@ class SpilledWrites(LargeWrites):
     def drop_derived(self) -> None:
         """Free all but the writes."""
         self._entries, self._last, self.staged, self.claim_hashes, self.originals = [], {}, None, {}, None
-        self._listed_keys = None
+        self._listed_keys, self.edits = None, bytearray()
         self.forget_proofs()
 
     def mark_applied(self) -> None:

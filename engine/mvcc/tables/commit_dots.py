@@ -1,6 +1,7 @@
 """Gives dots (:mod:`.dots.version_vectors`) to the rows of a commit."""
 
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
 from typing import TypeAlias
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -13,6 +14,8 @@ from exdbsql.schema.changes.relabelling import former_keys
 from exdbsql.schema.distribution.hybrid_clock import next_counter
 
 StoreDots: TypeAlias = tuple[StoredTable, KeyDots | DotRun]
+LoggedRuns: TypeAlias = Mapping[int, tuple[int, int, int]]
+"""The origin, the first counter and the lineage of each `DotRun` of a commit, by table id."""
 
 
 def new_dots(
@@ -52,6 +55,20 @@ def new_dots(
             keyed.append((key, dot))
         made.append((store, keyed))
     return made
+
+
+def as_logged(made: Iterable[StoreDots], logged: LoggedRuns) -> list[StoreDots]:
+    """Give the runs of a recovered entry their former dots.
+
+    The entry's record overwrites listed dots. It cannot correct a run, because each dot builds on the stored one.
+    """
+    restored: list[StoreDots] = []
+    for store, dots in made:
+        if isinstance(dots, DotRun) and store.definition.id in logged:
+            origin, first, lineage = logged[store.definition.id]
+            dots = replace(dots, origin=origin, first=first, lineage=lineage)
+        restored.append((store, dots))
+    return restored
 
 
 def _had_row(store: StoredTable, predecessors: Mapping[StoredTable, StoredTable], key: Key) -> bool:

@@ -86,7 +86,7 @@ def _conflict_check(store: StoredTable, snapshot: int) -> Check:
 def _edits_check(store: StoredTable, writes: SpilledWrites) -> Check:
     """`writes.edits` tells which writes change more than the counters of their rows.
 
-    It follows no table, because the commit fails if another one has changed such a row.
+    The proof needs no journal, because a concurrent change of a written row fails the commit.
     """
 
     def batches() -> Generator[Writes, None, None]:

@@ -312,6 +312,25 @@ def test_a_node_finds_the_same_edits_ahead_as_in_its_commit(tmp_path, monkeypatc
         assert run(made.connect(1), "TABLE t ORDER BY id") == rows
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("storage", ["memory", pytest.param("disk", marks=pytest.mark.rocksdb)])
+@pytest.mark.parametrize("script", [f"{one}; INSERT INTO r VALUES (1)" for one in LARGE_CHANGES[1:]])
+def test_a_restart_restores_the_totals_of_a_large_commit_in_the_log(tmp_path, monkeypatch, storage, script):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(storage))
+    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 20)
+    with nodes(tmp_path, (1, 0), f"CREATE TABLE r (id int); {TABLE.format('int', '')}", is_disk=True) as made:
+        run(made.connect(0), f"ALTER CLUSTER UPGRADE; {LARGE_CHANGES[0]}; BEGIN; {script}; COMMIT; {SELL} WHERE id > 9")
+        run(made.connect(0), "SCATTER t TO 1")
+        before = dots_of(made.connect(0))
+        for _ in range(2):
+            made.crash(0)
+            made.start(0)
+            made.ready()
+            assert dots_of(made.connect(0)) == before
+        run(made.connect(0), f"{SELL} WHERE id = 1; SCATTER t TO 1; GATHER t FROM 1")
+        assert [run(made.connect(node), "SELECT n FROM t WHERE id = 1") for node in (0, 1)] == [[(8,)]] * 2
+
+
 @pytest.mark.sampled
 @pytest.mark.parametrize("sites", [(), (1,)])
 @pytest.mark.parametrize("targets", [(0,), (10,), (0, 10)])

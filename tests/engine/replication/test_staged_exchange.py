@@ -8,6 +8,7 @@ import pytest
 from long_runs import soak_after
 
 import exdbsql
+from exdbsql.engine.ddl import ddl_commits
 from exdbsql.engine.placement import settings
 from exdbsql.engine.replication import pieces
 from exdbsql.schema.distribution.shipment import Phase
@@ -196,6 +197,7 @@ def test_a_failure_in_a_late_piece_leaves_nothing(pair, sql, sqlstate, index):
         ("CREATE TABLE other (id int)", False),
         ("ALTER TABLE apart ADD COLUMN more int DEFAULT 7", False),
         ("DROP TABLE apart", False),
+        ("ALTER TABLE apart ADD FOREIGN KEY (id) REFERENCES parent NOT VALID", True),
         ("ALTER TABLE related ADD COLUMN more int", True),
         ("ALTER TABLE parent ADD COLUMN more int DEFAULT 7", True),
         ("CREATE INDEX ON child (parent)", True),
@@ -215,6 +217,53 @@ def test_ddl_completes_an_installation_only_if_it_changes_one_of_its_tables(pair
     run_steps(steps)
     assert target.content() == source.content()
     target.assert_clean()
+
+
+@pytest.mark.parametrize("kind", ["", "DISTRIBUTED"])
+def test_a_snapshot_sees_the_old_rows_of_ddl_that_completes_an_installation(pair, monkeypatch, kind):
+    source, target = pair
+    for node in pair:
+        node.con.execute(f"CREATE {kind} TABLE early AS SELECT generate_series(1, 3) AS id")
+        node.con.execute("CREATE DISTRIBUTED TABLE late (id int REFERENCES parent)")
+    change_much(source)
+    run_until_installed(target, steps := target.pull(source), 15)
+    reader, check_rows = target.connect(), ddl_commits._check_rows
+    reader.execute("SET default_transaction_isolation = 'repeatable read'")
+    reader.commit()
+    monkeypatch.setattr(ddl_commits, "_check_rows", lambda *given: (reader.execute("TABLE note"), check_rows(*given)))
+    for sql in ("BEGIN", "ALTER TABLE early ADD n int", "DELETE FROM early WHERE id = 2", "ALTER TABLE late ADD n int"):
+        target.con.execute(sql)
+    target.con.execute("COMMIT")
+    assert reader.execute("SELECT id FROM early ORDER BY 1").fetchall() == [(1,), (2,), (3,)]
+    reader.close()
+    run_steps(steps)
+
+
+@pytest.mark.parametrize("seed", soak_after(2, range(20)))
+def test_ddl_on_another_table_between_the_steps_survives_a_crash(pair, tmp_path, seed):
+    source, target, twin, rng = pair[0], Node(3, tmp_path / "live"), Node(4), random.Random(seed)
+    scripts = (
+        "ALTER TABLE apart ADD c{0} int DEFAULT {0}; UPDATE apart SET c{0} = id WHERE id % 2 = 0",
+        "ALTER TABLE apart ALTER id TYPE bigint; INSERT INTO apart VALUES ({0})",
+        "CREATE INDEX ON apart (id); DELETE FROM apart WHERE id % 5 = {0} % 5",
+    )
+    with closing(target.con), closing(twin.con):
+        for node in (target, twin):
+            node.con.execute("CREATE DISTRIBUTED TABLE apart AS SELECT generate_series(-9, -1) AS id")
+        empty, kept_installing = target.content(), 0
+        for number, _ in enumerate(target.pull(source)):
+            if target.exchange.is_installing and rng.random() < 0.4:
+                for sql in f"BEGIN; {rng.choice(scripts).format(number)}; COMMIT".split(";"):
+                    for node in (target, twin):
+                        node.con.execute(sql)
+                kept_installing += target.exchange.is_installing
+                assert target.content() == empty
+        assert kept_installing
+        shutil.copytree(tmp_path / "live", tmp_path / "copy", ignore=lambda *_: [target.engine.disk.folder.name])
+        with closing(exdbsql.connect(tmp_path / "copy")) as recovered:
+            for table, model in (("apart", twin), *((one, source) for one in TABLES)):
+                query = f"TABLE {table} ORDER BY 1"
+                assert recovered.execute(query).fetchall() == target.rows(query) == model.rows(query)
 
 
 def test_a_serializable_transaction_notices_the_exchange(pair):
