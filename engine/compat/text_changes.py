@@ -50,7 +50,8 @@ def prepare_statements(
         DdlNotSupportedError: `in_log`, and the outcome depends on rows that other nodes do not have.
     """
     run = _Run(database, SchemaChange(database.dictionary, database.tables_by_id, []), written, in_log)
-    if len(statements := list(statements)) > 1:  # A later completion would outdate the versions of new tables.
+    # If a later statement completed an installation, the tables of the earlier ones would have outdated versions.
+    if len(statements := list(statements)) > 1:
         complete_installation(database)
     try:
         for statement in statements:

@@ -210,9 +210,9 @@ def complete_installation(database: SchemaOwner) -> None:
 
 
 def complete_installation_for(database: SchemaOwner, made: Dictionary, touched: Iterable[int]) -> None:
-    """Like `complete_installation`, if the DDL affects its tables or could check a foreign key against them.
+    """Complete an installation if DDL changes one of its tables, a table linked to one, or a foreign key.
 
-    Call it before building any table, because it advances the version.
+    Call this before building a table, because a completion advances the database's version.
     """
     installer: Installer | None = getattr(database, "exchange", None)
     if installer is None or not installer.is_installing:
@@ -222,8 +222,8 @@ def complete_installation_for(database: SchemaOwner, made: Dictionary, touched: 
             table, links = made.table_by_id(store.definition.id), database.links
             references = *links.outgoing.get(store, ()), *links.incoming.get(store, ())
             related = store, *(other for one in references for other in (one.child, *one.parent_stores))
-            changes_keys = table is not None and table.foreign_keys != store.definition.foreign_keys
-            if changes_keys or any(map(installer.installs_into, related)):
+            changes_foreign_keys = table is not None and table.foreign_keys != store.definition.foreign_keys
+            if changes_foreign_keys or any(map(installer.installs_into, related)):
                 installer.complete_installation()
 
 

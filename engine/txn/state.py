@@ -314,7 +314,8 @@ class EngineState:
             for store, _ in changes:
                 if store.distributed is not None:
                     dots = self.new_dots(changes, self.clock_us() if time_us is None else time_us)
-                    if position > self.head[1] and position in self.logged_runs:
+                    is_entry = position > self.head[1]
+                    if is_entry and position in self.logged_runs:
                         dots = as_logged(dots, self.logged_runs.pop(position))
                     break
         recorded = None

@@ -60,7 +60,8 @@ def new_dots(
 def as_logged(made: Iterable[StoreDots], logged: LoggedRuns) -> list[StoreDots]:
     """Give the runs of a recovered entry their former dots.
 
-    The entry's record overwrites listed dots. It cannot correct a run, because each dot builds on the stored one.
+    The entry's record overwrites listed dots, but computes those of a run from the stored ones. After new dots, it
+    would count each change of a counter twice.
     """
     restored: list[StoreDots] = []
     for store, dots in made:

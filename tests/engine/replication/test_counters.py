@@ -331,6 +331,37 @@ def test_a_restart_restores_the_totals_of_a_large_commit_in_the_log(tmp_path, mo
         assert [run(made.connect(node), "SELECT n FROM t WHERE id = 1") for node in (0, 1)] == [[(8,)]] * 2
 
 
+@pytest.mark.slow
+def test_a_large_commit_in_the_log_counts_once_if_its_record_is_lost(tmp_path, monkeypatch):
+    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 20)
+    with nodes(tmp_path, (1, 0), f"CREATE TABLE r (id int); {TABLE.format('int', '')}", is_disk=True) as made:
+        run(made.connect(0), f"ALTER CLUSTER UPGRADE; {LARGE_CHANGES[0]}; SCATTER t TO 1")
+        with monkeypatch.context() as patched:
+            patched.setattr("exdbsql.engine.log.redo.Redo.rows", lambda *_: True)
+            run(made.connect(0), f"BEGIN; {SELL}; INSERT INTO r VALUES (1); COMMIT")
+        for left in (7, 5):
+            made.crash(0)
+            made.start(0)
+            made.ready()
+            run(made.connect(1), SELL)
+            run(made.connect(0), f"{SELL}; GATHER t FROM 1; SCATTER t TO 1")
+            assert [run(made.connect(node), "SELECT DISTINCT n FROM t") for node in (0, 1)] == [[(left,)]] * 2
+
+
+@pytest.mark.slow
+def test_a_restart_restores_the_lineage_of_a_large_commit_in_the_log(tmp_path, monkeypatch):
+    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 20)
+    schema = "CREATE TABLE r (id int); CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, name text, n int)"
+    with nodes(tmp_path, (1, 0), schema, is_disk=True) as made:
+        run(made.connect(0), "ALTER CLUSTER UPGRADE; INSERT INTO t VALUES (1); SCATTER t TO 1; EVICT t RECEIVED BY 1")
+        run(made.connect(0), f"BEGIN; {LARGE_CHANGES[0]}; INSERT INTO r VALUES (1); COMMIT; SCATTER t TO 1")
+        before = dots_of(made.connect(0))
+        made.crash(0)
+        made.start(0)
+        made.ready()
+        assert dots_of(made.connect(0)) == before and len(before[0][1]) == 3
+
+
 @pytest.mark.sampled
 @pytest.mark.parametrize("sites", [(), (1,)])
 @pytest.mark.parametrize("targets", [(0,), (10,), (0, 10)])
