@@ -164,11 +164,12 @@ def test_a_cancellation_that_comes_late_leaves_the_next_exchange_alone(
             first = begin("a")
             monkeypatch.setattr(listener, "put", late.append)
             con.cancel()
-            monkeypatch.undo()
+            eventually(lambda: late)
         assert first.result(DEADLINE_S) == [("x", 0, 1, 1)]
+        monkeypatch.undo()
         with paused(made.node(1)):
             second = begin("b")
-            listener.put(*late)
+            listener.put(late[0])
             assert late[0].wait(DEADLINE_S)
         assert second.result(DEADLINE_S) == [("x", 0, 1, 1)]
 
