@@ -64,7 +64,10 @@ class NodeCalls:
         self._is_statement = False
 
     def for_statement(self) -> NodeCalls:
-        """Return these calls for an SQL statement, whose timeout also ends their waits. `cancel` reaches both."""
+        """Return a copy whose waits also end when the running SQL statement times out.
+
+        The copy shares `_waiting`, so `cancel` ends its waits too.
+        """
         calls = copy(self)
         calls._is_statement = True
         return calls

@@ -60,8 +60,8 @@ def new_dots(
 def as_logged(made: Iterable[StoreDots], logged: LoggedRuns) -> list[StoreDots]:
     """Give the runs of a recovered entry their former dots.
 
-    The entry's record overwrites listed dots, but computes those of a run from the stored ones. After new dots, it
-    would count each change of a counter twice.
+    The entry's record overwrites listed dots, but computes those of a run from the stored ones. If recovery had
+    stored new dots, each change of a counter would count twice.
     """
     restored: list[StoreDots] = []
     for store, dots in made:

@@ -62,7 +62,7 @@ class StatisticsViews:
         return quarantine_rows(self._database.engine, self._session.path.database, self._user)
 
     def ddl_progress(self) -> Rows:
-        """``exdb_ddl_progress()``: the running DDL and large commits that the user may see, from any node."""
+        """``exdb_ddl_progress()``: this node's work on DDL and large commits, as far as the user may see it."""
         engine = self._database.engine
         access, running = engine.dictionary.access, list[tuple[int | None, Builds | None]]()
         if access.has_role(self._user, "pg_read_all_stats"):
