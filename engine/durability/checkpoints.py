@@ -148,7 +148,7 @@ class Checkpoints:
         is_needed = self._space.is_due() or self._schedule.replaces_damage()
         if not (is_large or is_slow or is_needed or (self._awaited and self._is_requested())):
             return False
-        if self.is_under_way or self._is_logging_parts() or self._space.is_futile():
+        if self.is_under_way or self._is_logging_parts() or self._database.unsaved_drops or self._space.is_futile():
             return False
         return is_needed or (not self._is_recording_dots() and self._schedule.has_flushed())
 

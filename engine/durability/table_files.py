@@ -67,6 +67,7 @@ def capture(
     by_column: bool = False,
 ) -> tuple[CheckpointFile, Generator[bytes, None, None]]:
     """Begin a checkpoint under the commit lock. Return its file and its `image`, which explains the arguments."""
+    database.await_saved_drops(database.unsaved_drops)
     with ExitStack() as undo:
         file = log.begin_segment()
         undo.callback(file.abandon)

@@ -8,7 +8,7 @@ position it saw. A standalone database never advances the position.
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from time import monotonic
+from time import monotonic, sleep
 from typing import Final
 from weakref import ref
 
@@ -118,6 +118,7 @@ class EngineState:
         on_database_removed: called under the commit lock with the name of a dropped or renamed database.
         on_discarded: called with rows and indexes that no new snapshot can read. It must not block.
         on_doubtful_rows: called with definitions and node-local rows, before DDL or a snapshot may discard these.
+        unsaved_drops: names the drops whose unshipped rows a thread is still saving. A checkpoint would lose these.
         has_level_4: tells whether that feature level is active. Lineages and the casts of foreign keys need it.
         keyring: seals and opens password verifiers.
         records_layouts: whether DDL maintains the dictionary's row layouts, which need feature level 3.
@@ -191,6 +192,7 @@ class EngineState:
         self.on_database_removed: Callable[[str], None] = lambda name: None
         self.on_discarded: Callable[[Footprint], None] = lambda discarded: None
         self.on_doubtful_rows: Callable[[Dictionary, list[DoubtfulRows]], None] = lambda definitions, rows: None
+        self.unsaved_drops: set[str] = set()
         self.records_layouts = True
         self.keyring = Keyring()
         self.has_level_4: Callable[[], bool] = lambda: True
@@ -382,6 +384,14 @@ class EngineState:
             while late.runs and late.runs[0] is first:
                 self.record_late_dots()
         return new_dots(self.origin, changes, time_us, self.has_level_4, predecessors)
+
+    def await_saved_drops(self, names: set[str], between: Callable[[], object] = bool) -> None:
+        """Wait until these `unsaved_drops` are saved. Raises DiskError if the node has stopped instead."""
+        while names & self.unsaved_drops:
+            if (failure := self.disk.failure) is not None:
+                raise failure.again()
+            sleep(0.01)
+            between()
 
     def record_late_dots(self) -> int:
         """Take a step of `LateDots` under the commit lock, and return its cost."""

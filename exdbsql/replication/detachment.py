@@ -265,7 +265,7 @@ class KeptTables:
     def _report(self, definitions: Dictionary, doubtful: list[DoubtfulRows]) -> None:
         dropped = [one for one in doubtful if one.fate == "dropped"]
         if dropped and self.save_folder is not None:
-            save_unshipped(self.save_folder, self._engine.node_id, self.peers(), definitions, dropped)
+            save_unshipped(self._engine, self.save_folder, self.peers(), definitions, dropped)
         report_doubtful(self.save_folder, definitions, [one for one in doubtful if one.fate != "dropped"])
 
     def _move_commits(

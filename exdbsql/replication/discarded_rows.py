@@ -33,6 +33,9 @@ from exdbsql.schema.model.table import TableKind
 
 log = logging.getLogger("exdbsql.cluster")
 
+_UNSYNCED_CHARACTERS: Final = 4 << 20
+"""One long sync of a large script would delay the syncs of the log."""
+
 _OUTCOMES: Final[dict[Fate, str]] = {
     "kept": "may have been altered while this node was away, but has the same columns",
     "converted": "was altered in an unknown way while this node was away, and its columns were matched by name",
@@ -198,7 +201,11 @@ def write_durably(path: Path, lines: Iterable[str]) -> None:
     unfinished.touch(0o600)
     try:
         with unfinished.open("w", encoding="utf-8", errors="surrogatepass") as file:  # a text may have half of a pair
-            file.writelines(f"{line}\n" for line in lines)
+            unsynced = 0
+            for line in lines:
+                if (unsynced := unsynced + file.write(f"{line}\n")) >= _UNSYNCED_CHARACTERS:
+                    unsynced = 0
+                    sync_file(file.fileno())
             file.flush()
             sync_file(file.fileno())
         unfinished.replace(path)

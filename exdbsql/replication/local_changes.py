@@ -6,7 +6,7 @@ node. It identifies a row without a primary key by all of its values, and change
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
-from itertools import islice
+from itertools import chain, islice
 from typing import Any
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -106,6 +106,15 @@ def script_of(changes: list[LocalChange] | StreamedChanges, dictionary: Dictiona
     groups = _groups(change for verb in verbs for change in changes if change.verb == verb)
     statements = (statement for group in groups for statement in _in_order(group))
     return without_side_effects(statements, _as_rows(examples.values()), dictionary, is_ordered=False)
+
+
+def script_of_insertions(changes: Iterator[LocalChange], tables: list[Table], dictionary: Dictionary) -> Iterator[str]:
+    """Like `script_of`, in one pass over insertions into some of the `tables`."""
+    first, following = next(_groups(changes), []), next(changes, None)
+    if following is None:
+        return without_side_effects(_in_order(first), _as_rows(first), dictionary)
+    statements = (statement for group in _groups(chain(first, [following], changes)) for statement in _in_order(group))
+    return without_side_effects(statements, [(table, None, ()) for table in tables], dictionary, is_ordered=False)
 
 
 def _groups(changes: Iterable[LocalChange]) -> Iterator[list[LocalChange]]:

@@ -18,7 +18,7 @@ import logging
 import pathlib
 import secrets
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import partial
 from math import inf
 from time import monotonic
@@ -46,6 +46,7 @@ from exdbsql.engine.compat.level_3 import level_4_forms
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.ddl.rehearsal import large_commit, rehearse_transaction
+from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.disk_faults import needs_room
 from exdbsql.engine.txn.large.publication import run_cancellable, spill_for_commit
@@ -844,6 +845,8 @@ class Replication:
         if self._ranges is not None:
             self._ranges.close()
         self._builds.close()
+        with suppress(DiskError):  # The failure is logged already.
+            self._engine.await_saved_drops(self._engine.unsaved_drops)
         self.history_copies.close()
         for token in list(self._prepared):
             prepared = self._prepared.pop(token, None)

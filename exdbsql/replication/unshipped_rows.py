@@ -1,36 +1,56 @@
-"""Saves the unshipped rows of a DISTRIBUTED table before DDL drops the table or one of its columns.
+"""Saves the unshipped rows of a DISTRIBUTED table when DDL drops the table or one of its columns.
 
 1. A voter saves its own changes that no other member is known to have received.
 2. A node of rank 0 saves the changes that no voter has made or is known to have received. It may be their only relay.
-3. The script is durable before the DDL takes effect. If it cannot be written, the node stops and keeps its rows.
-4. Recovery applies the DDL again. A file lists the drops that were handled, so that a removed script stays removed.
+3. The rows are captured before the DDL takes effect. Few rows are also saved before that. A thread saves many rows
+   afterwards, and no checkpoint begins meanwhile (`EngineState.unsaved_drops`). If the write fails, the node stops.
+4. Recovery applies the DDL again, and so repeats an unfinished save. A file lists the drops that were handled, so that
+   a removed script stays removed.
 """
 
 import hashlib
 import logging
-from collections.abc import Callable, Collection, Iterator, Mapping
-from functools import partial
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from itertools import chain, groupby
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
+from exdbsql.engine.builds.builder import Builds
+from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.version_vectors import node_of
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.replication.pieces import read_slices
+from exdbsql.engine.placement.sizes import bytes_in_memory
+from exdbsql.engine.txn.disk_faults import halt
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
+from exdbsql.engine.txn.state import EngineState
 from exdbsql.replication.discarded_rows import timestamp, write_durably
-from exdbsql.replication.local_changes import LocalChange, StreamedChanges, script_of
+from exdbsql.replication.local_changes import LocalChange, script_of_insertions
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.lexer.stored_names import split_name, without_prefixes
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import IO_ERROR
+from exdbsql.schema.threads.locks import new_lock
 
 log = logging.getLogger("exdbsql.cluster")
 
+T = TypeVar("T")
+
 MAX_HANDLED: Final = 4096
 """How many drops are remembered. The replay of an older one saves its rows again."""
+
+FEW_BYTES: Final = 512 << 10
+"""Rows that take at most this much memory are saved under the commit lock. Each counts as at least `_LEAST_ROW_BYTES`."""
+_LEAST_ROW_BYTES: Final = 500
+_ITEMS_PER_PAUSE: Final = 16
+
+_recording: Final = new_lock()
+"""Guards the changes of the files that list the handled drops."""
 
 
 class Receivers(NamedTuple):
@@ -40,22 +60,115 @@ class Receivers(NamedTuple):
     knowledge: Mapping[tuple[int, int], Mapping[int, int]]
 
 
+class _Captured(NamedTuple):
+    """The `rows` of a table that may be unshipped, and an upper `bound` of their number. None is a row to skip."""
+
+    of: DoubtfulRows
+    rows: Iterable[tuple[Key, Row | None]]
+    bound: int
+
+
 def save_unshipped(
-    folder: Path, node_id: int, peers: Receivers, definitions: Dictionary, dropped: list[DoubtfulRows]
+    engine: EngineState, folder: Path, peers: Receivers, definitions: Dictionary, dropped: list[DoubtfulRows]
 ) -> None:
-    """Write one script for each database that loses unshipped rows. Raises DiskError if that fails."""
-    try:
+    """Write or begin one script for each database that loses unshipped rows. Raises DiskError if that fails."""
+    node_id = engine.node_id
+    record = folder / f"handled-drops-{node_id}"
+    with _as_disk_error(folder):
         for _, some in groupby(sorted(dropped, key=lambda one: (_database_of(one), one.store.name)), _database_of):
             tables = list(some)
             name = _name_of_drop(node_id, definitions, tables)
-            changes = StreamedChanges(partial(_lost_changes, tables, node_id, peers))
-            _once(folder / f"handled-drops-{node_id}", name, partial(_save, folder, name, changes, definitions, tables))
+            if name not in engine.unsaved_drops and name not in _handled(record):
+                _Script(engine, record, name, definitions, list(_capture(tables, node_id, peers))).begin()
+
+
+@contextmanager
+def _as_disk_error(folder: Path) -> Iterator[None]:
+    try:
+        yield
     except OSError as error:
         raise DiskError(
             f"the unshipped rows of a dropped table or column cannot be saved in {folder}: {error}",
             sqlstate=IO_ERROR,
             hint="Free disk space and restart the node.",
         ) from error
+
+
+class _Script:
+    """The script of one drop in one database. `record` is the file that lists the handled drops."""
+
+    def __init__(
+        self, engine: EngineState, record: Path, name: str, definitions: Dictionary, tables: list[_Captured]
+    ) -> None:
+        self._engine, self._record, self._name = engine, record, name
+        self._definitions, self._tables = definitions, tables
+        self._shown = Builds()
+
+    def begin(self) -> None:
+        """Write the script now, or start its thread (rule 3)."""
+        engine = self._engine
+        if sum(one.bound * _row_bytes(one.of.store) for one in self._tables) > FEW_BYTES:
+            engine.unsaved_drops.add(self._name)
+            try:
+                engine.supervisor.start("unshipped-rows", self._write_beside_commits)
+                return
+            except RuntimeError:
+                engine.unsaved_drops.remove(self._name)
+        self._write(lambda: None)
+
+    def _write_beside_commits(self) -> None:
+        engine, key = self._engine, self._name.encode()
+        engine.rehearsals[key] = self._shown  # for `exdb_ddl_progress()`
+        try:
+            with _as_disk_error(self._record.parent):
+                self._write(Pacing(engine).pause)
+        except Exception as error:  # noqa: BLE001  # The drop stays unsaved, so no checkpoint can lose its rows.
+            failure = DiskError(f"the rows of a dropped table or column are not saved: {error}", sqlstate=IO_ERROR)
+            engine.disk.fail(failure)  # This ends a wait under the commit lock.
+            with engine.commit_lock:
+                halt(engine, error)
+        else:
+            engine.unsaved_drops.remove(self._name)
+        finally:
+            del engine.rehearsals[key]
+
+    def _write(self, pause: Callable[[], None]) -> None:
+        folder, changes = self._record.parent, self._changes(pause)
+        for unfinished in folder.glob(f"discarded-rows-*-{self._name}.tmp"):  # from a crash
+            unfinished.unlink(missing_ok=True)
+        if not any(folder.glob(f"discarded-rows-*-{self._name}.sql")) and (first := next(changes, None)) is not None:
+            path = folder / f"discarded-rows-{timestamp()}-{self._name}.sql"
+            database, causes = _database_of(self._tables[0].of), dict.fromkeys(_cause(one.of) for one in self._tables)
+            head = [f"-- Rows that this node may not have shipped{f', of database {database!r}' if database else ''}."]
+            tables = [one.of.store.definition for one in self._tables if one.bound]
+            script = script_of_insertions(chain([first], changes), tables, self._definitions)
+            write_durably(path, chain(head, (f"-- Dropped: {cause}" for cause in causes), _paced(script, pause)))
+            log.warning("DDL has dropped %s: the unshipped rows are saved in %s", "; ".join(causes), path)
+        with _recording:
+            write_durably(self._record, [*_handled(self._record), self._name][-MAX_HANDLED:])
+
+    def _changes(self, pause: Callable[[], None]) -> Iterator[LocalChange]:
+        done, total = 0, sum(one.bound for one in self._tables)
+        for (store, _, _, columns), rows, _ in self._tables:
+            for key, row in _paced(rows, pause):
+                self._shown.progress = "saving unshipped rows", (done := done + 1), total
+                if row is not None and (not columns or any(row[at] is not None for at in columns)):
+                    yield LocalChange(store, key, None, row)
+
+
+def _paced(items: Iterable[T], pause: Callable[[], None]) -> Iterator[T]:
+    for number, item in enumerate(items):
+        if number % _ITEMS_PER_PAUSE == 0:
+            pause()
+        yield item
+
+
+def _row_bytes(store: StoredTable) -> int:
+    return max(bytes_in_memory(store) // (store.count() or 1), _LEAST_ROW_BYTES)
+
+
+def _handled(record: Path) -> list[str]:
+    return record.read_text("ascii", "ignore").split() if record.exists() else []
 
 
 def _database_of(rows: DoubtfulRows) -> str:
@@ -72,43 +185,23 @@ def _name_of_drop(node_id: int, definitions: Dictionary, tables: list[DoubtfulRo
     return hashlib.blake2b(repr((node_id, facts)).encode(), digest_size=8).hexdigest()
 
 
-def _once(record: Path, name: str, work: Callable[[], None]) -> None:
-    handled = record.read_text("ascii", "ignore").split() if record.exists() else []
-    if name not in handled:
-        work()
-        write_durably(record, [*handled, name][-MAX_HANDLED:])
-
-
-def _save(
-    folder: Path, name: str, changes: StreamedChanges, definitions: Dictionary, tables: list[DoubtfulRows]
-) -> None:
-    if next(iter(changes), None) is None or any(folder.glob(f"discarded-rows-*-{name}.sql")):
-        return
-    path, database = folder / f"discarded-rows-{timestamp()}-{name}.sql", _database_of(tables[0])
-    causes = list(dict.fromkeys(map(_cause, tables)))
-    head = [f"-- Rows that this node may not have shipped{f', of database {database!r}' if database else ''}."]
-    write_durably(path, chain(head, (f"-- Dropped: {cause}" for cause in causes), script_of(changes, definitions)))
-    log.warning("DDL has dropped %s: the unshipped rows are saved in %s", "; ".join(causes), path)
-
-
 def _cause(rows: DoubtfulRows) -> str:
     columns = ", ".join(f"column {rows.store.definition.columns[at].name!r}" for at in rows.columns)
     return f"{columns and columns + ' of '}table {without_prefixes(rows.store.name)!r}"
 
 
-def _lost_changes(tables: list[DoubtfulRows], node_id: int, peers: Receivers) -> Iterator[LocalChange]:
-    """The row of a pending commit takes the place of the committed one."""
-    for store, _, writes, columns in tables:
-        pending = [one.writes for one in tables if one.store is store and one.writes and writes is None]
-        if writes is None:
-            changes = _rows_outside(store, _shipped(store, node_id, peers))
-        else:
-            changes = (LocalChange(store, key, None, row) for key, row in writes.items())
-        for change in changes:
-            row = change.after
-            is_lost = row is not None and (not columns or any(row[at] is not None for at in columns))
-            if is_lost and not any(one.get(change.key) for one in pending):
-                yield change
+def _capture(tables: list[DoubtfulRows], node_id: int, peers: Receivers) -> Iterator[_Captured]:
+    """Later commits do not affect the results. The row of a pending commit takes the place of the committed one."""
+    pending = [
+        (one, one.writes.frozen() if isinstance(one.writes, SpilledWrites) else dict(one.writes))
+        for one in tables
+        if one.writes is not None
+    ]
+    for table in tables:
+        if table.writes is None:
+            replaced = [writes for one, writes in pending if one.store is table.store]
+            yield _rows_outside(table, _shipped(table.store, node_id, peers), replaced)
+    yield from (_Captured(one, writes.items(), len(writes)) for one, writes in pending)
 
 
 def _shipped(store: StoredTable, node_id: int, peers: Receivers) -> DotSet:
@@ -125,10 +218,14 @@ def _shipped(store: StoredTable, node_id: int, peers: Receivers) -> DotSet:
     return found
 
 
-def _rows_outside(store: StoredTable, shipped: DotSet) -> Iterator[LocalChange]:
-    assert store.distributed is not None
+def _rows_outside(table: DoubtfulRows, shipped: DotSet, replaced: Collection[Writes]) -> _Captured:
+    dots = table.store.distributed
+    assert dots is not None
     prefix = {origin: edges[1] for origin, edges in shipped.edges.items() if not edges[0]}
-    for batch in store.distributed.batches_unknown_to(prefix):
-        keys = [key for key, dot in batch if dot not in shipped]
-        for part, rows in read_slices(store, keys, store.get_many):
-            yield from (LocalChange(store, key, None, row) for key, row in zip(keys[part], rows, strict=True))
+    bound = dots.count_unknown_to(prefix)
+    batches, rows = dots.batches_unknown_to(prefix), table.store.rows_at() if bound else {}
+    found = (
+        (key, None if dot in shipped or any(one.get(key) for one in replaced) else rows.get(key))
+        for key, dot in chain.from_iterable(batches)
+    )
+    return _Captured(table, found, bound)

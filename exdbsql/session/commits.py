@@ -1,6 +1,7 @@
 """Commits and rolls back a session's transactions."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 from time import perf_counter
 
@@ -23,6 +24,7 @@ from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, REPEATABLE
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.system_tables import COUNTED_TABLES, LARGE_OBJECTS
 from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.threads.preemption import blocking, give_way
 from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.transactions.attempts import retry
@@ -178,6 +180,7 @@ class Committer:
             private = (
                 [(one.name, one.counts) for one in transaction.catalog.own.values()] if transaction.catalog else []
             )
+            unsaved = set(self._engine.unsaved_drops)
             self.commit_transaction(transaction)
             for name, counts in private:
                 if (store := self._engine.tables.get(name)) is not None:
@@ -185,6 +188,13 @@ class Committer:
         finally:
             if transaction.builds is not None:
                 transaction.builds.close()
+        if unsaved := self._engine.unsaved_drops - unsaved:
+            with suppress(OperationalError):  # The DDL has committed, so a cancellation ends only the wait.
+                self._locks.run_ddl(transaction, partial(self._await_saved_drops, unsaved))
+
+    def _await_saved_drops(self, names: set[str]) -> None:
+        with blocking():
+            self._engine.await_saved_drops(names, give_way)
 
     def _in_place_of(self, former: Transaction) -> Transaction:
         transaction = Transaction(self._engine, False, REPEATABLE_READ, former.given_values)

@@ -6,14 +6,17 @@ import pytest
 
 from exdbsql.metrics import prometheus
 from exdbsql.monitoring.status import database_status
+from exdbsql.replication import unshipped_rows
 from waiting import eventually
 
 from .. import real_nodes
 from .random_migrations import run
 
 
-@pytest.fixture
-def pair(tmp_path):
+@pytest.fixture(params=["at once", "in a thread"])
+def pair(tmp_path, request, monkeypatch):
+    if request.param == "in a thread":
+        monkeypatch.setattr(unshipped_rows, "FEW_BYTES", 0)
     with real_nodes.nodes(tmp_path, (1, 0), is_disk=True) as nodes:
         yield nodes
 
@@ -26,6 +29,8 @@ def files(nodes, node_id):
 def wait_for_site(nodes):
     hub, site = (nodes.databases[one].engine for one in (0, 1))
     eventually(lambda: site.dictionary.version == hub.dictionary.version, "the site applies the DDL")
+    with site.commit_lock:
+        site.await_saved_drops(site.unsaved_drops)
 
 
 def restart_site(nodes):
@@ -74,7 +79,7 @@ def test_an_absent_site_saves_the_rows_of_a_dropped_database(pair):
 
 def test_a_site_that_cannot_save_stops_and_saves_after_its_restart(pair):
     pair.connect(1).execute("INSERT INTO x VALUES ('late', 2)")
-    obstacle = pair.folder / "1" / "handled-drops-1"
+    obstacle = pair.folder / "1" / "handled-drops-1.tmp"
     obstacle.mkdir()
     pair.connect(0).execute("DROP TABLE x")
     eventually(lambda: 1 in pair.errors, "the site stops")
