@@ -72,6 +72,7 @@ class Builds:
     Attributes:
         is_closed: whether rehearsals must stop.
         is_busy: on a member, whether a thread has yet to finish or abandon the rehearsal.
+        is_behind: whether the rehearsal waits for other work, or repeats its own. The entry would then be slow.
         is_awaited: on a member, whether the entry is being applied. The rehearsal then does not depend on its origin.
         key: on the origin, the name of the commit's rehearsal, once that has begun.
         plan: what this node has announced under that name, for other nodes to fetch.
@@ -87,7 +88,7 @@ class Builds:
     def __init__(self) -> None:
         self.lock = new_lock()
         self._handover = new_lock()
-        self.is_closed = self.is_busy = self.is_awaited = False
+        self.is_closed = self.is_busy = self.is_behind = self.is_awaited = False
         self.key = self.plan = b""
         self.ahead: Mapping[int, list[bytes]] = {}
         self.segment = -1
@@ -241,7 +242,8 @@ class Rehearsal(Builder):
         pacing: pauses first passes. Later ones must outrun the writers.
 
     Attributes:
-        follow_others: lets work other than builds catch up.
+        follow_others: lets work other than builds catch up, and repeats lost builds.
+        awaited_work: returns the progress of other work that should end before the entry, or None.
     """
 
     is_final = False
@@ -258,6 +260,7 @@ class Rehearsal(Builder):
         self._pacing, self._stepped_at = pacing, monotonic()
         self._used: list[_Kept] = []
         self.follow_others: Callable[[Rehearsal], None] = lambda _: None
+        self.awaited_work: Callable[[], tuple[str, int, int] | None] = lambda: None
 
     @in_own_context
     def run(self, subject: str, total: int, steps: Iterable[int]) -> None:
@@ -276,14 +279,28 @@ class Rehearsal(Builder):
             self._pacing.pause()
 
     def catch_up(self) -> None:
-        """Apply the latest changes to the builds of this rehearsal, until few are left."""
+        """Apply the latest changes to the builds of this rehearsal, until few are left. Update `is_behind`."""
+        builds, was_waiting = self.builds, self._is_waiting()
         for _ in range(MOST_ROUNDS):
             began = thread_time()
             for kept in self._used:
                 self._run_pass(kept)
             self.follow_others(self)
             if thread_time() - began < CAUGHT_UP_S:
-                return
+                break
+        builds.is_behind = self._is_waiting() or was_waiting  # Work that has just ended needs another call.
+
+    def _is_waiting(self) -> bool:
+        if (progress := self.awaited_work()) is not None:
+            self.builds.is_behind, self.builds.progress = True, progress
+        return progress is not None
+
+    def forget_lost_builds(self) -> bool:
+        """Return whether a bulk change or a move of a table has outdated any builds. The caller then repeats them."""
+        usable = [kept for kept in self._used if not kept.build.is_lost]
+        has_lost, self._used = len(usable) < len(self._used), usable
+        self.builds.is_behind |= has_lost
+        return has_lost
 
     def _finished(self, make: Callable[[], Build], recipe: object, subject: str) -> Build:
         while True:

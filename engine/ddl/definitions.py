@@ -6,7 +6,7 @@ transactions keep reading the tables and indexes that they hold. One that wrote 
 commit, unless it can follow the change (:mod:`exdbsql.engine.ddl.remote_ddl`).
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import field, replace
 from typing import Protocol
 
@@ -25,6 +25,7 @@ from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
 from exdbsql.engine.txn.rebuilds import RowChange, key_change, loses_key, takes_writes
 from exdbsql.engine.txn.sequences import UNUSED, SequenceValues
 from exdbsql.engine.txn.table_code import SchemaCode
+from exdbsql.schema.distribution.shipment import Progress
 from exdbsql.schema.memory.disposal import Footprint
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.system_tables import SYSTEM_TABLES
@@ -50,6 +51,9 @@ class Installer(Protocol):
 
     def installs_into(self, store: StoredTable) -> bool:
         """Whether a table awaits the end of an exchange, or the dots of a large commit."""
+
+    def long_work_on(self, stores: Collection[StoredTable]) -> dict[str, Progress]:
+        """Return the progress of the large operations that change one of the tables."""
 
     def complete_installation(self) -> None:
         """Install the remaining rows and dots, and make all visible."""
@@ -202,29 +206,39 @@ def _taken_over(database: SchemaOwner, made: Dictionary, table: Table) -> Stored
     return anew
 
 
+def installer_of(database: SchemaOwner) -> Installer | None:
+    """Return the installer of a complete `Database`. Its base class has none."""
+    return getattr(database, "exchange", None)
+
+
 def complete_installation(database: SchemaOwner) -> None:
     """Complete a large exchange and the dots of large commits, before a DISTRIBUTED table changes."""
-    installer: Installer | None = getattr(database, "exchange", None)
-    if installer is not None and installer.is_installing:
+    if (installer := installer_of(database)) is not None and installer.is_installing:
         installer.complete_installation()
 
 
 def complete_installation_for(database: SchemaOwner, made: Dictionary, touched: Iterable[int]) -> None:
-    """Complete an installation if DDL changes one of its tables, a table linked to one, or a foreign key.
+    """Complete an installation that DDL affects.
 
     Call this before building a table, because a completion advances the database's version.
     """
-    installer: Installer | None = getattr(database, "exchange", None)
-    if installer is None or not installer.is_installing:
+    if (installer := installer_of(database)) is None or not installer.is_installing:
         return
+    if any(map(installer.installs_into, affected_tables(database, made, touched))):
+        installer.complete_installation()
+
+
+def affected_tables(database: SchemaOwner, made: Dictionary, touched: Iterable[int]) -> set[StoredTable]:
+    """The DISTRIBUTED tables that DDL changes and those linked to them, or all tables if it changes a foreign key."""
+    found, links = set[StoredTable](), database.links
     for store in map(database.tables_by_id.get, touched):
         if store is not None and store.kind is TableKind.DISTRIBUTED:
-            table, links = made.table_by_id(store.definition.id), database.links
+            table = made.table_by_id(store.definition.id)
+            if table is not None and table.foreign_keys != store.definition.foreign_keys:
+                return set(database.tables_by_id.values())
             references = *links.outgoing.get(store, ()), *links.incoming.get(store, ())
-            related = store, *(other for one in references for other in (one.child, *one.parent_stores))
-            changes_foreign_keys = table is not None and table.foreign_keys != store.definition.foreign_keys
-            if changes_foreign_keys or any(map(installer.installs_into, related)):
-                installer.complete_installation()
+            found.update([store], *((one.child, *one.parent_stores) for one in references))
+    return found
 
 
 def install_schema_change(

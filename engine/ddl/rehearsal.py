@@ -8,6 +8,7 @@ from typing import Final
 from exdbsql.engine.builds.builder import Builder, Builds, Completion, Rehearsal
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.ddl.definitions import SchemaChange
+from exdbsql.engine.ddl.exchange_waits import ExchangeWait
 from exdbsql.engine.ddl.reference_checks import early_reference_checks
 from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.ddl.stores import altered_store, as_unlogged, has_new_index_keys, indexes_for, new_store
@@ -36,7 +37,7 @@ from exdbsql.schema.errors import ConflictError, OperationalError
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import apply_delta
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.model.table import REPLICATED, TableKind
 from exdbsql.schema.threads.decimal_context import in_own_context
 from exdbsql.schema.threads.preemption import give_way
 
@@ -49,6 +50,8 @@ _MOST_LINKINGS: Final = 8
 
 def needs_rehearsal(database: EngineState, catalog: PrivateCatalog) -> bool:
     """Whether the commit of a transaction's DDL could keep the commit lock for long, on any node."""
+    if database.in_cluster and _changes_distributed_table(catalog):  # A node may have a large exchange of it.
+        return True
     rows = 0
     for altered in catalog.altered.values():
         if altered.unbuilt == [] or altered.is_truncated:
@@ -63,6 +66,12 @@ def needs_rehearsal(database: EngineState, catalog: PrivateCatalog) -> bool:
             if rows_differ or rows > FEW_ROWS or (is_costly and origin.count()):
                 return True
     return False
+
+
+def _changes_distributed_table(catalog: PrivateCatalog) -> bool:
+    tables = [old for old, _ in changed_tables(catalog.base, catalog.dictionary) if old is not None]
+    tables += [altered.origin.definition for altered in catalog.altered.values()]
+    return any(table.kind is TableKind.DISTRIBUTED for table in tables)
 
 
 def finish_conversion(database: EngineState, store: StoredTable) -> None:
@@ -93,11 +102,8 @@ def rehearse(
     """
     move_tables(database, written)
     preparation = _Preparation(database, resolved, written, source)
-    if preparation.has_spilled:
-        rehearsal.follow_others = preparation.renew
-        preparation.renew(rehearsal)
-    else:
-        preparation.build_tables(rehearsal)
+    rehearsal.follow_others = preparation.renew
+    preparation.renew(rehearsal)
 
 
 class _Preparation:
@@ -113,24 +119,28 @@ class _Preparation:
         self._database, self._resolved, self._written = database, resolved, written
         self._transaction = source if isinstance(source, Transaction) else None
         self._outline = write_set_of(changes_of(source), 0) if isinstance(source, Transaction) else source
-        self.has_spilled = SpilledWrites in map(type, (*written.values(), *(one.rows for one in self._outline.tables)))
+        self._has_spilled = SpilledWrites in map(type, (*written.values(), *(one.rows for one in self._outline.tables)))
         self._spilled: dict[StoredTable, SpilledWrites] = {}
         self._attempts = _MOST_PREPARATIONS
-        self._proofs_hold: Callable[[], bool] = lambda: False
+        self._proofs_hold: Callable[[], bool] = lambda: True
         self._staged_for: object = None
+        self._wait: ExchangeWait | None = None
 
-    def build_tables(self, rehearsal: Rehearsal) -> tuple[SchemaChange, Known]:
+    def _build_tables(self, rehearsal: Rehearsal) -> tuple[SchemaChange, Known]:
         """Return the tables after the commit's DDL. A later call finds the builds of an earlier one."""
         database, transaction = self._database, self._transaction
         with database.commit_lock:
             tables = SchemaChange(database.dictionary, database.tables_by_id, [], links=database.links)
-            checked, outdated = tables.stores.items() if self.has_spilled else (), set(self._outdated_copies())
+            checked, outdated = tables.stores.items() if self._has_spilled else (), set(self._outdated_copies())
             committed = {one: (store, None if one in outdated else rules_of(store)) for one, store in checked}
             known = Known(self._outline.waivers, database.head[0], committed)
             if transaction is not None:
                 known = _known_on_origin(database, transaction, known)
         if self._resolved is not None:
             _alter_tables(database, tables, self._resolved, self._written, rehearsal, transaction is not None)
+            if database.in_cluster and self._wait is None:
+                self._wait = ExchangeWait(database, tables.made, tables.touched)
+                rehearsal.awaited_work = self._wait.poll
         reindexed = [one for one, made in tables.indexes.items() if {*made.values()} - {*one.indexes.values()}]
         return tables, known._replace(reindexed=reindexed)
 
@@ -151,11 +161,11 @@ class _Preparation:
                     yield change.table_id
 
     def _linked_tables(self, rehearsal: Rehearsal) -> tuple[SchemaChange, Known, list[tuple[SpilledWrites, Check]]]:
-        """Like `build_tables`, with the foreign keys. Beside incessant DDL, the commit checks these itself."""
+        """Like `_build_tables`, with the foreign keys. Beside incessant DDL, the commit checks these itself."""
         database = self._database
         for _ in range(_MOST_LINKINGS):
             before = database.dictionary
-            tables, known = self.build_tables(rehearsal)
+            tables, known = self._build_tables(rehearsal)
             if self._resolved is None:
                 break
             _add_created_tables(database, tables)
@@ -190,28 +200,36 @@ class _Preparation:
 
     def renew(self, rehearsal: Rehearsal) -> None:
         """Make them, or make them again if other commits have outdated them."""
-        database = self._database
-        while not any(writes.open_generation for writes in self._spilled.values()):
-            if (self._proofs_hold() and self._state() == self._staged_for) or not self._attempts:
+        while self._attempts and not any(writes.open_generation for writes in self._spilled.values()):
+            if not rehearsal.forget_lost_builds() and self._proofs_hold() and self._state() == self._staged_for:
                 return
-            tables, known, further = self._linked_tables(rehearsal)
-            for store in (changes := self._changes(tables)):
-                finish_conversion(database, store)
-            self._spilled = {store: writes for store, writes in changes.items() if type(writes) is SpilledWrites}
-            self._staged_for, self._attempts = self._state(), self._attempts - 1
-            certified = [writes for store, writes in self._spilled.items() if store.kind is REPLICATED]
-            if database.in_cluster and are_few(certified):
-                for writes in certified:
-                    writes.list_keys()
-            targets = [
-                Target(one, writes, dict.fromkeys((*one.secondary_indexes(), *tables.indexes.get(one, {}).values())))
-                for one, writes in self._spilled.items()
-            ]
-            rehearsal.run("staging rows", sum(map(len, self._spilled.values())), stage(targets, rehearsal.built))
-            for one in filter(self._stays_in_memory, targets):
-                source = rehearsal.sources.get(one.table, one.table)
-                rehearsal.run("staging rows", len(one.writes), stage_in_memory(one, source, database.commit_lock))
-            self._proofs_hold = check_ahead(database, tables.links, changes, known, further, rehearsal)
+            self._attempts -= 1
+            if self._has_spilled:
+                self._stage(rehearsal)
+            else:
+                self._build_tables(rehearsal)
+                self._staged_for = self._state()
+
+    def _stage(self, rehearsal: Rehearsal) -> None:
+        database = self._database
+        tables, known, further = self._linked_tables(rehearsal)
+        for store in (changes := self._changes(tables)):
+            finish_conversion(database, store)
+        self._spilled = {store: writes for store, writes in changes.items() if type(writes) is SpilledWrites}
+        self._staged_for = self._state()
+        certified = [writes for store, writes in self._spilled.items() if store.kind is REPLICATED]
+        if database.in_cluster and are_few(certified):
+            for writes in certified:
+                writes.list_keys()
+        targets = [
+            Target(one, writes, dict.fromkeys((*one.secondary_indexes(), *tables.indexes.get(one, {}).values())))
+            for one, writes in self._spilled.items()
+        ]
+        rehearsal.run("staging rows", sum(map(len, self._spilled.values())), stage(targets, rehearsal.built))
+        for one in filter(self._stays_in_memory, targets):
+            source = rehearsal.sources.get(one.table, one.table)
+            rehearsal.run("staging rows", len(one.writes), stage_in_memory(one, source, database.commit_lock))
+        self._proofs_hold = check_ahead(database, tables.links, changes, known, further, rehearsal)
 
     def _stays_in_memory(self, target: Target) -> bool:
         """An empty table moves only with the commit. The budget counts the committed table, not its replacement."""

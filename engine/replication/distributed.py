@@ -469,6 +469,21 @@ class Exchange:
         is_late = any(dots is store.distributed for dots, _, _ in self._database.late_dots.runs)
         return is_late or (self._installation is not None and self._installation.includes(store))
 
+    def long_work_on(self, stores: Collection[StoredTable]) -> dict[str, Progress]:
+        """Return the progress of the large operations that change one of the tables. The caller holds the commit lock.
+
+        The unrecorded dots of large commits count as an operation with an empty name.
+        """
+        found = {
+            name: pending.progress
+            for name, pending in self._pending.items()
+            if pending.is_large and any(store in stores for store in pending.incoming)
+        }
+        late = self._database.late_dots
+        if left := sum(late.count(store.distributed) for store in stores if store.distributed is not None):
+            found[""] = Progress(Phase.APPLYING, late.recorded, left)
+        return found
+
     def complete_installation(self) -> None:
         """Run the rest of an installation now. The caller holds the commit lock."""
         while self._database.record_late_dots():

@@ -133,7 +133,8 @@ class BuildService:
         if job is None:
             return None
         job.polled = monotonic()
-        return [not (job.builds.is_busy or job.awaits_relay), *(job.builds.progress or ("", 0, 0))[1:]]
+        builds = job.builds
+        return [not (builds.is_busy or builds.is_behind or job.awaits_relay), *(builds.progress or ("", 0, 0))[1:]]
 
     def peer_lost(self, node_id: int) -> None:
         """Stop the node's unfinished rehearsals. The entry of a finished one may be on its way."""

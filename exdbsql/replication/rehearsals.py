@@ -124,12 +124,13 @@ def _announce(
 def _wait_for_members(announcement: Announcement, rehearsal: Rehearsal, builds: Builds) -> None:
     began, sites_s = monotonic(), 2 * builds.elapsed_s - builds.site_waits_s
     with blocking():
-        while awaited := announcement.awaited(sites_s):
-            node_id, done, total = awaited[0]
+        while (awaited := announcement.awaited(sites_s)) or builds.is_behind:
             sleep(min(POLL_S, POLL_S / 20 + monotonic() - began))
             give_way()
             rehearsal.catch_up()
-            builds.progress = f"waiting for node {node_id}", done, total
+            if awaited and not builds.is_behind:
+                node_id, done, total = awaited[0]
+                builds.progress = f"waiting for node {node_id}", done, total
 
 
 def _has_many_values(resolved: ResolvedDdl) -> bool:

@@ -27,11 +27,13 @@ class LateDots:
     Attributes:
         committers: the transactions that will take the steps. Without one, as in a replay, dots are recorded at once.
         runs: in commit order, each with the dots of its table and the vector before it.
+        recorded: how many dots of the first run are done.
     """
 
     def __init__(self) -> None:
         self.committers: set[object] = set()
         self.runs: deque[tuple[Dots, DotRun, dict[int, int]]] = deque()
+        self.recorded = 0
         self._rest: Iterator[tuple[Key, Dot]] | None = None
         self._is_assigning = False
 
@@ -76,8 +78,10 @@ class LateDots:
             self._is_assigning = True
             dots.assign(keys, [made[key] for key in keys])
             self._rest, self._is_assigning = rest, False
+            self.recorded += len(made)
         else:
             self.runs.popleft()
+            self.recorded = 0
         return len(made) or 1
 
 

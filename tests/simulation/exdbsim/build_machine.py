@@ -150,4 +150,5 @@ class BuildMachine(DefinitionMachine):
                 with suppress(Paused, AbandonedError, Error):
                     rehearsal = Rehearsal(builds, self.engine.commit_lock, between_steps)
                     self.replication.log.rehearse(plan, rehearsal)
+                    self._move(Random(key))  # The builds are then lost, and the rehearsal repeats them.
                     rehearsal.catch_up()
