@@ -385,7 +385,7 @@ class EngineState:
                 self.record_late_dots()
         return new_dots(self.origin, changes, time_us, self.has_level_4, predecessors)
 
-    def await_saved_drops(self, names: set[str], between: Callable[[], object] = bool) -> None:
+    def await_saved_drops(self, names: set[str], between: Callable[[], object] = lambda: None) -> None:
         """Wait until these `unsaved_drops` are saved. Raises DiskError if the node has stopped instead."""
         while names & self.unsaved_drops:
             if (failure := self.disk.failure) is not None:

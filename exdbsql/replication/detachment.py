@@ -218,7 +218,8 @@ class KeptTables:
         """After synchronising, convert the remaining rows to the current definitions.
 
         Raises:
-            OperationalError: rows can be neither converted nor saved. They stay here.
+            OperationalError: rows can be neither converted nor saved. They stay here. A later failure to save
+                many dropped rows stops the node instead (:mod:`.unshipped_rows`).
         """
         for aside in list(self._kept):
             self._convert(aside)

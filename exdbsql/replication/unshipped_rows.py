@@ -11,7 +11,6 @@
 import hashlib
 import logging
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from contextlib import contextmanager
 from itertools import chain, groupby
 from pathlib import Path
 from typing import Final, NamedTuple, TypeVar
@@ -24,7 +23,7 @@ from exdbsql.engine.mvcc.dots.version_vectors import node_of
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.placement.sizes import bytes_in_memory
+from exdbsql.engine.placement.sizes import added_bytes, bytes_in_memory
 from exdbsql.engine.txn.disk_faults import halt
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.state import EngineState
@@ -45,7 +44,7 @@ MAX_HANDLED: Final = 4096
 """How many drops are remembered. The replay of an older one saves its rows again."""
 
 FEW_BYTES: Final = 512 << 10
-"""Rows that take at most this much memory are saved under the commit lock. Each counts as at least `_LEAST_ROW_BYTES`."""
+"""Rows of at most this size are saved under the commit lock. Each counts as at least `_LEAST_ROW_BYTES`."""
 _LEAST_ROW_BYTES: Final = 500
 _ITEMS_PER_PAUSE: Final = 16
 
@@ -61,11 +60,12 @@ class Receivers(NamedTuple):
 
 
 class _Captured(NamedTuple):
-    """The `rows` of a table that may be unshipped, and an upper `bound` of their number. None is a row to skip."""
+    """The `rows` of a table that may be unshipped, with None for each that is not. `size` estimates their bytes."""
 
     of: DoubtfulRows
     rows: Iterable[tuple[Key, Row | None]]
-    bound: int
+    total: int
+    size: int
 
 
 def save_unshipped(
@@ -74,24 +74,22 @@ def save_unshipped(
     """Write or begin one script for each database that loses unshipped rows. Raises DiskError if that fails."""
     node_id = engine.node_id
     record = folder / f"handled-drops-{node_id}"
-    with _as_disk_error(folder):
+    try:
         for _, some in groupby(sorted(dropped, key=lambda one: (_database_of(one), one.store.name)), _database_of):
             tables = list(some)
             name = _name_of_drop(node_id, definitions, tables)
             if name not in engine.unsaved_drops and name not in _handled(record):
                 _Script(engine, record, name, definitions, list(_capture(tables, node_id, peers))).begin()
-
-
-@contextmanager
-def _as_disk_error(folder: Path) -> Iterator[None]:
-    try:
-        yield
     except OSError as error:
-        raise DiskError(
-            f"the unshipped rows of a dropped table or column cannot be saved in {folder}: {error}",
-            sqlstate=IO_ERROR,
-            hint="Free disk space and restart the node.",
-        ) from error
+        raise _failure(folder, error) from error
+
+
+def _failure(folder: Path, cause: Exception, prefix: str = "") -> DiskError:
+    return DiskError(
+        f"{prefix}the unshipped rows of a dropped table or column cannot be saved in {folder}: {cause}",
+        sqlstate=IO_ERROR,
+        hint="Free disk space and restart the node.",
+    )
 
 
 class _Script:
@@ -107,7 +105,7 @@ class _Script:
     def begin(self) -> None:
         """Write the script now, or start its thread (rule 3)."""
         engine = self._engine
-        if sum(one.bound * _row_bytes(one.of.store) for one in self._tables) > FEW_BYTES:
+        if sum(one.size for one in self._tables) > FEW_BYTES:
             engine.unsaved_drops.add(self._name)
             try:
                 engine.supervisor.start("unshipped-rows", self._write_beside_commits)
@@ -120,13 +118,13 @@ class _Script:
         engine, key = self._engine, self._name.encode()
         engine.rehearsals[key] = self._shown  # for `exdb_ddl_progress()`
         try:
-            with _as_disk_error(self._record.parent):
-                self._write(Pacing(engine).pause)
+            self._write(Pacing(engine).pause)
         except Exception as error:  # noqa: BLE001  # The drop stays unsaved, so no checkpoint can lose its rows.
-            failure = DiskError(f"the rows of a dropped table or column are not saved: {error}", sqlstate=IO_ERROR)
+            folder = self._record.parent
+            failure = _failure(folder, error, "DDL has committed, but ")
             engine.disk.fail(failure)  # This ends a wait under the commit lock.
             with engine.commit_lock:
-                halt(engine, error)
+                halt(engine, _failure(folder, error) if isinstance(error, OSError) else error)
         else:
             engine.unsaved_drops.remove(self._name)
         finally:
@@ -140,7 +138,7 @@ class _Script:
             path = folder / f"discarded-rows-{timestamp()}-{self._name}.sql"
             database, causes = _database_of(self._tables[0].of), dict.fromkeys(_cause(one.of) for one in self._tables)
             head = [f"-- Rows that this node may not have shipped{f', of database {database!r}' if database else ''}."]
-            tables = [one.of.store.definition for one in self._tables if one.bound]
+            tables = [one.of.store.definition for one in self._tables if one.total]
             script = script_of_insertions(chain([first], changes), tables, self._definitions)
             write_durably(path, chain(head, (f"-- Dropped: {cause}" for cause in causes), _paced(script, pause)))
             log.warning("DDL has dropped %s: the unshipped rows are saved in %s", "; ".join(causes), path)
@@ -148,8 +146,8 @@ class _Script:
             write_durably(self._record, [*_handled(self._record), self._name][-MAX_HANDLED:])
 
     def _changes(self, pause: Callable[[], None]) -> Iterator[LocalChange]:
-        done, total = 0, sum(one.bound for one in self._tables)
-        for (store, _, _, columns), rows, _ in self._tables:
+        done, total = 0, sum(one.total for one in self._tables)
+        for (store, _, _, columns), rows, _, _ in self._tables:
             for key, row in _paced(rows, pause):
                 self._shown.progress = "saving unshipped rows", (done := done + 1), total
                 if row is not None and (not columns or any(row[at] is not None for at in columns)):
@@ -201,7 +199,9 @@ def _capture(tables: list[DoubtfulRows], node_id: int, peers: Receivers) -> Iter
         if table.writes is None:
             replaced = [writes for one, writes in pending if one.store is table.store]
             yield _rows_outside(table, _shipped(table.store, node_id, peers), replaced)
-    yield from (_Captured(one, writes.items(), len(writes)) for one, writes in pending)
+    for table, writes in pending:
+        size = max(len(writes) * _row_bytes(table.store), added_bytes(table.store, writes))
+        yield _Captured(table, writes.items(), len(writes), size)
 
 
 def _shipped(store: StoredTable, node_id: int, peers: Receivers) -> DotSet:
@@ -219,13 +219,14 @@ def _shipped(store: StoredTable, node_id: int, peers: Receivers) -> DotSet:
 
 
 def _rows_outside(table: DoubtfulRows, shipped: DotSet, replaced: Collection[Writes]) -> _Captured:
-    dots = table.store.distributed
+    store, dots = table.store, table.store.distributed
     assert dots is not None
     prefix = {origin: edges[1] for origin, edges in shipped.edges.items() if not edges[0]}
-    bound = dots.count_unknown_to(prefix)
-    batches, rows = dots.batches_unknown_to(prefix), table.store.rows_at() if bound else {}
-    found = (
-        (key, None if dot in shipped or any(one.get(key) for one in replaced) else rows.get(key))
-        for key, dot in chain.from_iterable(batches)
+    total = dots.count_unknown_to(prefix)
+    is_large = (size := total * _row_bytes(store)) > FEW_BYTES
+    read = store.rows_at().get if is_large else store.newest  # `rows_at` copies a table in memory.
+    rows = (
+        (key, None if dot in shipped or any(one.get(key) for one in replaced) else read(key))
+        for key, dot in chain.from_iterable(dots.batches_unknown_to(prefix))
     )
-    return _Captured(table, found, bound)
+    return _Captured(table, rows if is_large else list(rows), total, size)

@@ -1,7 +1,6 @@
 """Commits and rolls back a session's transactions."""
 
 from collections.abc import Sequence
-from contextlib import suppress
 from functools import partial
 from time import perf_counter
 
@@ -13,6 +12,7 @@ from exdbsql.engine.ddl.ddl_commits import is_repeatable
 from exdbsql.engine.ddl.rebase import rebase
 from exdbsql.engine.ddl.resolution import catch_up
 from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_concurrent
+from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.system.transaction_ids import lost_id, write_outcome
@@ -189,12 +189,21 @@ class Committer:
             if transaction.builds is not None:
                 transaction.builds.close()
         if unsaved := self._engine.unsaved_drops - unsaved:
-            with suppress(OperationalError):  # The DDL has committed, so a cancellation ends only the wait.
-                self._locks.run_ddl(transaction, partial(self._await_saved_drops, unsaved))
+            self._await_saved_drops(transaction, unsaved)
 
-    def _await_saved_drops(self, names: set[str]) -> None:
-        with blocking():
-            self._engine.await_saved_drops(names, give_way)
+    def _await_saved_drops(self, committed: Transaction, names: set[str]) -> None:
+        """The wait needs no locks. A cancellation ends it without an error, because the DDL has committed."""
+
+        def wait() -> None:
+            with blocking():
+                self._engine.await_saved_drops(names, give_way)
+
+        self._locks.release()
+        try:
+            self._locks.run_ddl(committed, wait)
+        except OperationalError as error:
+            if isinstance(error, DiskError):
+                raise
 
     def _in_place_of(self, former: Transaction) -> Transaction:
         transaction = Transaction(self._engine, False, REPEATABLE_READ, former.given_values)

@@ -1,6 +1,7 @@
 """A node saves many unshipped rows beside its commits."""
 
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 
 import pytest
 
@@ -74,7 +75,7 @@ def test_the_end_of_a_membership_waits(pair, released, ending):
     pair.databases[0].replication._kept.save_folder = None  # Its statement would wait for its own script.
     pair.connect(0).execute("DROP TABLE d")
     eventually(lambda: pair.databases[1].engine.unsaved_drops)
-    end = (lambda: pair.crash(1)) if ending == "close" else pair.databases[1].replication.storage.erase
+    end = (lambda: pair.crash(1)) if ending == "close" else pair.connect(1).detach
     with ThreadPoolExecutor() as pool:
         ended = pool.submit(end)
         with pytest.raises(TimeoutError):
@@ -85,22 +86,39 @@ def test_the_end_of_a_membership_waits(pair, released, ending):
     assert "'50'" in script.read_text()
 
 
-def test_the_statement_waits_for_the_script_of_its_node(pair, released):
+@contextmanager
+def waiting_drop(nodes):
+    """Yield the connection and the future of a statement that waits for its script."""
     with ThreadPoolExecutor() as pool:
-        dropped = pool.submit(pair.connect(0).execute, "DROP TABLE d")
-        eventually(lambda: pair.databases[0].engine.unsaved_drops)
-        pair.connect(0).execute("CREATE TABLE other (id int)")
+        con = nodes.connect(0)
+        dropped = pool.submit(con.execute, "ALTER TABLE d DROP v")
+        eventually(lambda: nodes.databases[0].engine.unsaved_drops)
+        run(nodes.connect(0), "INSERT INTO d VALUES (99, NULL); CREATE TABLE other (id int)")
         assert not dropped.done()
+        yield con, dropped
+
+
+def test_the_statement_waits_for_its_script_without_locks(pair, released):
+    with waiting_drop(pair) as (_, dropped):
         released.set()
         dropped.result(DEADLINE_S)
     assert len(list((pair.folder / "0").glob("discarded-*.sql"))) == 1
 
 
-def test_a_timeout_ends_only_the_wait(pair, create, released):
-    run(pair.connect(0), "SET statement_timeout = 1500; DROP TABLE d")
-    assert "d" not in pair.databases[0].engine.tables
+def test_a_cancellation_ends_only_the_wait(pair, create, released):
+    with waiting_drop(pair) as (con, dropped):
+        eventually(lambda: con.cancel() or dropped.done())
+        dropped.result()
     released.set()
     assert loaded(pair, create) == ROWS
+
+
+def test_the_statement_reports_a_failed_write(pair, released):
+    with waiting_drop(pair) as (_, dropped):
+        (pair.folder / "0" / "handled-drops-0.tmp").mkdir()
+        released.set()
+        with pytest.raises(exdb.OperationalError, match=r"DDL has committed, but .* cannot be saved"):
+            dropped.result(DEADLINE_S)
 
 
 def test_the_progress_is_shown(pair, released, monkeypatch):
