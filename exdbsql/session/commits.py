@@ -225,6 +225,8 @@ class Committer:
                 not locks.waits or locks.checks_commit or self._engine.code.has_deferrable or not transaction.is_plain
             ):
                 self._lock(transaction)
+            if self._engine.late_dots.runs:
+                self._await_totals(transaction)
             if locks.ids.own is not None or self._counted_tables.storage.count():
                 self._write_system_rows(transaction)
             if locks.epoch is not None:
@@ -253,6 +255,22 @@ class Committer:
                 self._locks.pause()
 
         if self._engine.history.delays(rows):
+            self._guard.running.run(wait)
+
+    def _await_totals(self, transaction: Transaction) -> None:
+        """Let a large commit record the totals of the written rows. This commit would record all in one step."""
+        late = self._engine.late_dots
+        counted = [one for one in transaction.overlays if one.store.definition.counters]
+
+        def is_needed() -> bool:
+            with self._engine.commit_lock:
+                return any(late.has_totals_for(one.store.distributed, one.writes) for one in counted)
+
+        def wait() -> None:
+            while late.committers and is_needed():
+                self._locks.pause()
+
+        if counted:
             self._guard.running.run(wait)
 
     def _write_system_rows(self, transaction: Transaction) -> None:

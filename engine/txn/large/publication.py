@@ -12,7 +12,6 @@ Other commits wait only for the last step. That step takes time for each row in 
 - Others outdate the preparation three times, or just before the last step. That takes DDL on one of its tables, or,
   under `row_locks = optimistic`, writes to a table that the transaction alters.
 - In a cluster, the commit fails on a constraint after it has entered the log.
-- The table has counters, the transaction is optimistic, and another changes a row before its totals are recorded.
 """
 
 from collections.abc import Callable, Mapping

@@ -1,0 +1,49 @@
+"""A commit on a row with counters waits for the totals of an optimistic large commit, and delays no other commit."""
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import exdbsql as exdb
+from exdbsql.engine.builds.pacing import Pacing
+from exdbsql.engine.txn.large import late_dots
+from waiting import DEADLINE_S
+
+from .. import real_nodes
+from .random_migrations import run
+
+SCHEMA = """
+CREATE TABLE r (id int);
+CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, n int NOT NULL) WITH (counters = 'n');
+"""
+
+
+@pytest.mark.parametrize("beside", ["SELECT", "INSERT INTO r VALUES (1)"])
+def test_a_writer_of_a_row_waits(tmp_path, monkeypatch, beside):
+    reached, released = threading.Event(), threading.Event()
+    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 20)
+    monkeypatch.setattr(late_dots, "STEP_TALLIES", 10)
+    with real_nodes.nodes(tmp_path, (1, 0), SCHEMA, is_disk=True) as nodes, ThreadPoolExecutor() as pool:
+        late = nodes.databases[0].engine.late_dots
+        run(nodes.connect(0), "ALTER CLUSTER UPGRADE; INSERT INTO t SELECT generate_series(1, 300), 0; SCATTER t TO 1")
+
+        def write(sql, timeout_ms=0):
+            settings = f"SET row_locks = optimistic; SET statement_timeout = {timeout_ms}"
+            run(nodes.connect(0), f"{settings}; BEGIN; {sql}; COMMIT")
+
+        monkeypatch.setattr(Pacing, "pause", lambda _: late.runs and (reached.set() or released.wait(DEADLINE_S)))
+        large = pool.submit(write, "UPDATE t SET n = n + 1")
+        try:
+            assert reached.wait(DEADLINE_S)
+            with pytest.raises(exdb.OperationalError, match="statement timeout"):
+                write(f"{beside}; UPDATE t SET n = n + 100 WHERE id = 300", 300)
+            small = pool.submit(write, f"{beside}; UPDATE t SET n = n + 10 WHERE id = 300")
+            write("INSERT INTO t VALUES (301, 0); INSERT INTO r VALUES (2)")
+            assert late.runs and not small.done()
+        finally:
+            released.set()
+        large.result(DEADLINE_S)
+        small.result(DEADLINE_S)
+        run(nodes.connect(1), "UPDATE t SET n = n + 1000 WHERE id = 300; GATHER t FROM 0")
+        assert nodes.connect(1).execute("SELECT sum(n), max(n) FROM t").fetchall() == [(1310, 1011)]
