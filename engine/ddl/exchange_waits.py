@@ -5,7 +5,7 @@ The entry would convert or install their remaining rows in one step. No outcome 
 1. An exchange that makes no progress for `IDLE_S` is not awaited. Its outcome may depend on a sick node.
 2. Exchanges do not queue behind the DDL, because one that needs several nodes could deadlock with it. Instead, the DDL
    ignores those that begin after it has waited for `LONGEST_WAIT_S`.
-3. The origin waits only for the members whose builds it would await, so not for a sick node or for long for a site.
+3. The origin waits for a member only as it does for builds: not for a sick node, and only briefly for a site.
 """
 
 from collections.abc import Collection

@@ -199,7 +199,7 @@ class _Preparation:
         return [(store.storage, store.indexes, bool(store.count())) for store in self._spilled]
 
     def renew(self, rehearsal: Rehearsal) -> None:
-        """Make them, or make them again if other commits have outdated them."""
+        """Prepare the commit, or prepare it again if other commits have outdated the result."""
         while self._attempts and not any(writes.open_generation for writes in self._spilled.values()):
             if not rehearsal.forget_lost_builds() and self._proofs_hold() and self._state() == self._staged_for:
                 return

@@ -223,10 +223,11 @@ def _rows_outside(table: DoubtfulRows, shipped: DotSet, replaced: Collection[Wri
     assert dots is not None
     prefix = {origin: edges[1] for origin, edges in shipped.edges.items() if not edges[0]}
     total = dots.count_unknown_to(prefix)
-    is_large = (size := total * _row_bytes(store)) > FEW_BYTES
-    read = store.rows_at().get if is_large else store.newest  # `rows_at` copies a table in memory.
+    size = total * _row_bytes(store)
+    is_pinned = store.is_on_disk or size > FEW_BYTES  # Pinning copies a table in memory, so few rows are read now.
+    read = store.rows_at().get if total and is_pinned else store.newest
     rows = (
         (key, None if dot in shipped or any(one.get(key) for one in replaced) else read(key))
         for key, dot in chain.from_iterable(dots.batches_unknown_to(prefix))
     )
-    return _Captured(table, rows if is_large else list(rows), total, size)
+    return _Captured(table, rows if is_pinned else list(rows), total, size)

@@ -15,6 +15,7 @@ from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_con
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
+from exdbsql.engine.txn.large.publication import run_with_totals
 from exdbsql.engine.txn.system.transaction_ids import lost_id, write_outcome
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.engine.txn.triggers.deferred import fire_deferred
@@ -221,12 +222,12 @@ class Committer:
         try:
             if self._engine.history.is_recording:
                 self._await_history(transaction)
+            if self._engine.late_dots.runs:
+                self._await_totals(transaction)
             if locks.guarded and (
                 not locks.waits or locks.checks_commit or self._engine.code.has_deferrable or not transaction.is_plain
             ):
                 self._lock(transaction)
-            if self._engine.late_dots.runs:
-                self._await_totals(transaction)
             if locks.ids.own is not None or self._counted_tables.storage.count():
                 self._write_system_rows(transaction)
             if locks.epoch is not None:
@@ -258,19 +259,14 @@ class Committer:
             self._guard.running.run(wait)
 
     def _await_totals(self, transaction: Transaction) -> None:
-        """Let a large commit record the totals of the written rows. This commit would record all in one step."""
-        late = self._engine.late_dots
-        counted = [one for one in transaction.overlays if one.store.definition.counters]
-
-        def is_needed() -> bool:
-            with self._engine.commit_lock:
-                return any(late.has_totals_for(one.store.distributed, one.writes) for one in counted)
+        """Let a large commit record the totals of the written rows. Otherwise this one would record all in one step."""
+        late, awaited = self._engine.late_dots, run_with_totals(self._engine, transaction)
 
         def wait() -> None:
-            while late.committers and is_needed():
+            while late.committers and any(run is awaited for _, run, _ in tuple(late.runs)):
                 self._locks.pause()
 
-        if counted:
+        if awaited is not None:
             self._guard.running.run(wait)
 
     def _write_system_rows(self, transaction: Transaction) -> None:

@@ -20,11 +20,13 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
+from exdbsql.engine.mvcc.dots.version_vectors import DotRun
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement.placement import STAGED_COPIES
 from exdbsql.engine.placement.sizes import added_bytes, bytes_in_memory
+from exdbsql.engine.txn.large.late_dots import STEP_DOTS
 from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.schema.threads.preemption import yielding
 
@@ -121,6 +123,20 @@ def _may_stage(transaction: "Transaction", store: StoredTable, rows: int, is_on_
         return True
     fits = placement.fits(STAGED_COPIES * max(transaction.bytes_bound, rows * ROW_BYTES))
     return database.allowed_growth is None and (fits or (database.in_cluster and placement.open_files()))
+
+
+def run_with_totals(database: "EngineState", transaction: "Transaction") -> DotRun | None:
+    """If a commit needs totals that are not recorded yet, return the last run of `LateDots`. Spilled writes need none."""
+    counted = [one for one in transaction.overlays if one.store.definition.counters]
+    if counted:
+        spill_for_commit(transaction)
+    for overlay in counted:
+        keys = iter(() if overlay.is_spilled else overlay.writes)
+        while some := dict.fromkeys(islice(keys, STEP_DOTS)):
+            with database.commit_lock:
+                if database.late_dots.has_totals_for(overlay.store.distributed, some):
+                    return database.late_dots.runs[-1][1]
+    return None
 
 
 def must_move(database: "EngineState", store: StoredTable, writes: SpilledWrites, freed: int = 0) -> bool:

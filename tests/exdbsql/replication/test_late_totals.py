@@ -8,7 +8,7 @@ import pytest
 import exdbsql as exdb
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.txn.large import late_dots
-from waiting import DEADLINE_S
+from waiting import DEADLINE_S, eventually
 
 from .. import real_nodes
 from .random_migrations import run
@@ -32,7 +32,12 @@ def test_a_writer_of_a_row_waits(tmp_path, monkeypatch, beside):
             settings = f"SET row_locks = optimistic; SET statement_timeout = {timeout_ms}"
             run(nodes.connect(0), f"{settings}; BEGIN; {sql}; COMMIT")
 
-        monkeypatch.setattr(Pacing, "pause", lambda _: late.runs and (reached.set() or released.wait(DEADLINE_S)))
+        def pause(_):
+            if late.runs and (len(late.runs) == 2 or not reached.is_set()):
+                reached.set()
+                assert released.wait(DEADLINE_S)
+
+        monkeypatch.setattr(Pacing, "pause", pause)
         large = pool.submit(write, "UPDATE t SET n = n + 1")
         try:
             assert reached.wait(DEADLINE_S)
@@ -41,9 +46,12 @@ def test_a_writer_of_a_row_waits(tmp_path, monkeypatch, beside):
             small = pool.submit(write, f"{beside}; UPDATE t SET n = n + 10 WHERE id = 300")
             write("INSERT INTO t VALUES (301, 0); INSERT INTO r VALUES (2)")
             assert late.runs and not small.done()
+            many = pool.submit(write, "UPDATE t SET n = n + 2 WHERE id <= 200")
+            eventually(lambda: len(late.runs) == 2, "a large commit queues its totals without a wait")
         finally:
             released.set()
         large.result(DEADLINE_S)
         small.result(DEADLINE_S)
+        many.result(DEADLINE_S)
         run(nodes.connect(1), "UPDATE t SET n = n + 1000 WHERE id = 300; GATHER t FROM 0")
-        assert nodes.connect(1).execute("SELECT sum(n), max(n) FROM t").fetchall() == [(1310, 1011)]
+        assert nodes.connect(1).execute("SELECT sum(n), max(n) FROM t").fetchall() == [(1710, 1011)]
