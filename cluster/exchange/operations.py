@@ -120,7 +120,10 @@ class Operation(ABC):
     def lost(self, node_id: int) -> None:
         """Handle the loss of a participant."""
         self.fail(
-            ClusterError(f"node {node_id} was lost while rows were shipped, so no node applied them", retryable=True)
+            ClusterError(
+                f"the connection to node {node_id} was lost while rows were shipped, so no node applied them",
+                retryable=True,
+            )
         )
 
     def cancel(self, reason: Error) -> None:

@@ -289,7 +289,7 @@ def rehearsed_locally(database: EngineState, transaction: Transaction) -> Iterat
 def large_commit(database: EngineState, transaction: Transaction) -> Iterator[ExitStack]:
     """After the commit in the block, record its dots, and then close its rehearsal and the yielded stack."""
     late, pacing = database.late_dots, Pacing(database)
-    with closing(transaction.own_builds()), ExitStack() as stack:
+    with closing(transaction.own_builds()) as builds, ExitStack() as stack:
         for _, writes in changes_of(transaction):
             if type(writes) is SpilledWrites:
                 stack.callback(writes.forget_proofs)
@@ -300,6 +300,9 @@ def large_commit(database: EngineState, transaction: Transaction) -> Iterator[Ex
         while late.runs:
             with database.commit_lock:
                 database.record_late_dots()
+                builds.progress = (
+                    ("recording changes", late.recorded, len(late.runs[0][1].writes)) if late.runs else None
+                )
             with suppress(OperationalError):  # It is too late for a cancellation.
                 pacing.pause()
 

@@ -32,6 +32,7 @@ from exdbsql.engine.replication.exchange_log import ExchangeLog
 from exdbsql.engine.replication.filter_cache import FilterCache
 from exdbsql.engine.replication.installation import Installation, overflowing_tables
 from exdbsql.engine.replication.missed_changes import report_missed, report_replaced
+from exdbsql.engine.replication.pieces import piece_rows
 from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange
 from exdbsql.engine.replication.rejections import Rejections, report_quarantined
 from exdbsql.engine.replication.row_merge import RowMerge
@@ -203,8 +204,13 @@ class Exchange:
             yield cost
 
     def _cost_of_waiting(self) -> int:
-        """Under the commit lock, return 0 if all dots match the visible rows. Otherwise help to get there."""
-        return (self._database.record_late_dots() or BLOCKED) if self.is_installing else 0
+        """Under the commit lock, return 0 if all dots match the visible rows. Otherwise help to get there.
+
+        A step of that help costs as much as a piece, so that it ends the task's turn.
+        """
+        if not self.is_installing:
+            return 0
+        return piece_rows() if self._database.record_late_dots() else BLOCKED
 
     def prepare(self, operation: str, shipped: Shipped, keep: str | None = None) -> Steps[list[dict[str, int]]]:
         """Validate incoming rows by R10 and the constraints, and reserve their keys until `finish`.

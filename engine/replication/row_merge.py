@@ -80,6 +80,8 @@ if TYPE_CHECKING:
 
 _DISK_STEP_ROWS: Final = 250
 """A conflict reads its row, which takes longer on disk."""
+_COUNTER_STEP_ROWS: Final = 64
+"""Merging the totals of a row takes longer still."""
 
 
 class Exchanges(Protocol):
@@ -154,7 +156,7 @@ class RowMerge:
                 self._present.update((change[0], None) for change in changes)
             count = self._pending.advance(len(changes))
             self._gain_single_dots(changes)
-            size = _DISK_STEP_ROWS if self._store.is_on_disk else count + 1
+            size = _COUNTER_STEP_ROWS if self._counting else _DISK_STEP_ROWS if self._store.is_on_disk else count + 1
             for at in range(0, count or 1, size):
                 some = self._withholding.remaining(changes[at : at + size], self._theirs, self._filter)
                 if self._keep == DISCARD:

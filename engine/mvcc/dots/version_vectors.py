@@ -44,6 +44,8 @@ KeyDots: TypeAlias = list[tuple[Key, Dot]]
 
 BULK: Final = 64
 """More dots at once than this are recorded as one."""
+_READ_AHEAD: Final = 128
+"""`Dots.listed` looks up so many former dots together. Its callers hold the commit lock."""
 
 _counter: Final = itemgetter(1)
 NODE_BITS: Final = 16
@@ -244,9 +246,7 @@ class Dots:
                 if (former := self.get(key)) or row:
                     yield key, made.counters.next_dot(made.origin, counter, former, row, bool(is_edit))
             return
-        while batch := [
-            (counter, key, row is not None) for counter, (key, row) in islice(numbered, 1 << memory_dots.BLOCK_BITS)
-        ]:
+        while batch := [(counter, key, row is not None) for counter, (key, row) in islice(numbered, _READ_AHEAD)]:
             for (counter, key, has_row), former in zip(batch, self.get_many([one[1] for one in batch]), strict=True):
                 if has_row or former:
                     yield key, next_dot(made.origin, counter, former, made.lineage)

@@ -8,7 +8,7 @@ steps or take them, as during the installation of an exchange.
 from collections import deque
 from collections.abc import Iterator
 from itertools import islice
-from typing import Final, cast
+from typing import TYPE_CHECKING, Final, cast
 
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.dots.version_vectors import DotRun, Dots, KeyDots, covers
@@ -17,8 +17,11 @@ from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.types.codec import unpack_tuples
 
-STEP_DOTS: Final = 500
-STEP_TALLIES: Final = 128
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.transaction import Transaction
+
+STEP_DOTS: Final = 128
+STEP_TALLIES: Final = 64
 
 
 class LateDots:
@@ -31,7 +34,7 @@ class LateDots:
     """
 
     def __init__(self) -> None:
-        self.committers: set[object] = set()
+        self.committers: set[Transaction] = set()
         self.runs: deque[tuple[Dots, DotRun, dict[int, int]]] = deque()
         self.recorded = 0
         self._rest: Iterator[tuple[Key, Dot]] | None = None

@@ -67,8 +67,9 @@ class StatisticsViews:
         access, running = engine.dictionary.access, list[tuple[int | None, Builds | None]]()
         if access.has_role(self._user, "pg_read_all_stats"):
             running += [(None, builds) for builds in engine.rehearsals.copy().values() if not builds.is_own]
+        committing = {one.given_values.locker: one for one in engine.late_dots.committers.copy()}
         for other in self._database.sessions():
-            transaction = other.coordination.defining
+            transaction = other.coordination.defining or committing.get(other.coordination)
             if transaction and access.has_role(self._user, other.login_name, "pg_read_all_stats"):
                 running.append((other.pid, transaction.builds))
         for pid, builds in running:

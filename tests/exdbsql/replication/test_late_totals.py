@@ -41,6 +41,8 @@ def test_a_writer_of_a_row_waits(tmp_path, monkeypatch, beside):
         large = pool.submit(write, "UPDATE t SET n = n + 1")
         try:
             assert reached.wait(DEADLINE_S)
+            shown = nodes.connect(0).execute("SELECT pid > 0, phase, rows_done, rows_total FROM exdb_ddl_progress()")
+            assert shown.fetchall() == [(True, "recording changes", 10, 300)]
             with pytest.raises(exdb.OperationalError, match="statement timeout"):
                 write(f"{beside}; UPDATE t SET n = n + 100 WHERE id = 300", 300)
             small = pool.submit(write, f"{beside}; UPDATE t SET n = n + 10 WHERE id = 300")
