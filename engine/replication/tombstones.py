@@ -5,7 +5,7 @@ links to some members cannot ask them. It *evicts* the tombstones that it has ha
 """
 
 from collections.abc import Collection, Iterable, Mapping
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers, covers_all
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -21,6 +21,9 @@ from exdbsql.schema.threads.steps import Steps
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
+
+_COST_ON_DISK: Final = 4
+"""Looking up or removing a tombstone on disk costs as much as so many narrow rows of an exchange."""
 
 
 def inventory_of(database: "EngineState", store: StoredTable, dots: Dots) -> Inventory:
@@ -94,7 +97,7 @@ def forget(database: "EngineState", store: StoredTable, vectors: Iterable[Mappin
         database.redo.tombstones(store, known)
     for cost, count in dots.forget_tombstones(store, known):
         total += count
-        yield cost
+        yield (cost + count) * (_COST_ON_DISK if store.is_on_disk else 1)
     return total
 
 

@@ -44,8 +44,8 @@ KeyDots: TypeAlias = list[tuple[Key, Dot]]
 
 BULK: Final = 64
 """More dots at once than this are recorded as one."""
-_READ_AHEAD: Final = 128
-"""`Dots.listed` looks up so many former dots together. Its callers hold the commit lock."""
+_STEP_KEYS: Final = 128
+"""So many keys are looked up between two steps, under the commit lock."""
 
 _counter: Final = itemgetter(1)
 NODE_BITS: Final = 16
@@ -246,7 +246,7 @@ class Dots:
                 if (former := self.get(key)) or row:
                     yield key, made.counters.next_dot(made.origin, counter, former, row, bool(is_edit))
             return
-        while batch := [(counter, key, row is not None) for counter, (key, row) in islice(numbered, _READ_AHEAD)]:
+        while batch := [(counter, key, row is not None) for counter, (key, row) in islice(numbered, _STEP_KEYS)]:
             for (counter, key, has_row), former in zip(batch, self.get_many([one[1] for one in batch]), strict=True):
                 if has_row or former:
                     yield key, next_dot(made.origin, counter, former, made.lineage)
@@ -273,15 +273,16 @@ class Dots:
         """Drop the tombstones that `known_to_all` covers. Each step yields how many dots it has read and dropped."""
         epoch = self.epoch
         for origin, block in self.storage.blocks_between(self.swept, known_to_all):
-            known = known_to_all.get(origin, 0)
-            gone = {
-                counter: key
-                for counter, key in block.items()
-                if counter <= known and store.newest(key) is None and (self.get(key) or ())[:2] == (origin, counter)
-            }
-            if gone:
-                self.floor[origin] = max(self.floor.get(origin, 0), *gone)
-                self.forget(gone.values())
-            yield len(block), len(gone)
+            known, rest = known_to_all.get(origin, 0), iter(block.items())
+            while some := list(islice(rest, _STEP_KEYS)):
+                gone = {
+                    counter: key
+                    for counter, key in some
+                    if counter <= known and store.newest(key) is None and (self.get(key) or ())[:2] == (origin, counter)
+                }
+                if gone:
+                    self.floor[origin] = max(self.floor.get(origin, 0), *gone)
+                    self.forget(gone.values())
+                yield len(some), len(gone)
         if self.epoch == epoch:
             self.swept = merged(self.swept, known_to_all)
