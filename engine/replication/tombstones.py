@@ -93,9 +93,12 @@ def forget(database: "EngineState", store: StoredTable, vectors: Iterable[Mappin
         known = {origin: min(counter, vector.get(origin, 0)) for origin, counter in known.items()}
     if covers_all(dots.swept, known):
         return 0
-    if database.redo is not None:
-        database.redo.tombstones(store, known)
-    for cost, count in dots.forget_tombstones(store, known):
+
+    def log(vector: Mapping[int, int]) -> None:
+        if database.redo is not None:
+            database.redo.tombstones(store, vector)
+
+    for cost, count in dots.forget_tombstones(store, known, log):
         total += count
         yield (cost + count) * (_COST_ON_DISK if store.is_on_disk else 1)
     return total

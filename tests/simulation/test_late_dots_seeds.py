@@ -10,6 +10,7 @@ from random import Random
 import pytest
 
 import exdbsql
+from exdbsql.engine.mvcc.dots import version_vectors
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.placement import settings
 from exdbsql.engine.replication.distributed import Exchange
@@ -76,6 +77,26 @@ def run_seed(folder, seed, options):
 def test_late_dots_equal_those_of_a_replay(tmp_path, seeds, options):
     for seed in seeds:
         run_seed(tmp_path, seed, options)
+
+
+@pytest.mark.parametrize("options", ["", COUNTERS])
+@pytest.mark.parametrize("seed", range(4))
+def test_commits_during_a_sweep_get_the_same_dots_in_a_replay(tmp_path, monkeypatch, seed, options):
+    monkeypatch.setattr(version_vectors, "_STEP_KEYS", 3)
+    rng = Random(seed)
+    with closing(exdbsql.connect(tmp_path / "live")) as con:
+        con.autocommit, engine = True, con.session.engine
+        con.execute(f"CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, n int NOT NULL) {options}")
+        for _ in range(3):
+            for _ in range(8):
+                commit([engine], rng, 12)
+            for _ in engine.exchange.forget_tombstones("t", []):
+                commit([engine], rng, rng.choice((1, 12)))
+        con.execute("INSERT INTO t VALUES (-1, 0)")
+        shutil.copytree(tmp_path / "live", tmp_path / "copy", ignore=shutil.ignore_patterns(engine.disk.folder.name))
+        with closing(exdbsql.connect(tmp_path / "copy")) as again:
+            assert state(again.session.engine) == state(engine)
+            assert again.session.engine.tables["t"].distributed.floor == engine.tables["t"].distributed.floor
 
 
 @pytest.mark.slow

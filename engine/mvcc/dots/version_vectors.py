@@ -45,7 +45,7 @@ KeyDots: TypeAlias = list[tuple[Key, Dot]]
 BULK: Final = 64
 """More dots at once than this are recorded as one."""
 _STEP_KEYS: Final = 128
-"""So many keys are looked up between two steps, under the commit lock."""
+"""So many keys are looked up in one step, under the commit lock."""
 
 _counter: Final = itemgetter(1)
 NODE_BITS: Final = 16
@@ -269,11 +269,17 @@ class Dots:
         blocks = self.blocks_unknown_to(vector)
         return (dots_in(origin, block, sorted(block)) for origin, block in blocks)
 
-    def forget_tombstones(self, store: _Table, known_to_all: Mapping[int, int]) -> Iterator[tuple[int, int]]:
-        """Drop the tombstones that `known_to_all` covers. Each step yields how many dots it has read and dropped."""
+    def forget_tombstones(
+        self, store: _Table, known_to_all: Mapping[int, int], log: Callable[[dict[int, int]], None] | None = None
+    ) -> Iterator[tuple[int, int]]:
+        """Drop the tombstones that `known_to_all` covers. Each step yields how many dots it has read and dropped.
+
+        A step first calls `log` with the vector that repeats it. One record for all steps would not do: a commit
+        between two steps builds on the remaining tombstones, and its replay must find them too.
+        """
         epoch = self.epoch
         for origin, block in self.storage.blocks_between(self.swept, known_to_all):
-            known, rest = known_to_all.get(origin, 0), iter(block.items())
+            known, rest = known_to_all.get(origin, 0), iter(sorted(block.items()))
             while some := list(islice(rest, _STEP_KEYS)):
                 gone = {
                     counter: key
@@ -281,6 +287,8 @@ class Dots:
                     if counter <= known and store.newest(key) is None and (self.get(key) or ())[:2] == (origin, counter)
                 }
                 if gone:
+                    if log is not None:
+                        log({origin: max(gone)})
                     self.floor[origin] = max(self.floor.get(origin, 0), *gone)
                     self.forget(gone.values())
                 yield len(some), len(gone)
