@@ -290,19 +290,21 @@ def large_commit(database: EngineState, transaction: Transaction) -> Iterator[Ex
     """After the commit in the block, record its dots, and then close its rehearsal and the yielded stack."""
     late, pacing = database.late_dots, Pacing(database)
     with closing(transaction.own_builds()) as builds, ExitStack() as stack:
-        for _, writes in changes_of(transaction):
-            if type(writes) is SpilledWrites:
-                stack.callback(writes.forget_proofs)
+        spilled = [writes for _, writes in changes_of(transaction) if type(writes) is SpilledWrites]
+        for writes in spilled:
+            stack.callback(writes.forget_proofs)
         stack.callback(late.committers.discard, transaction)
         if database.sends_keys or not database.in_cluster:  # Below feature level 3, the log lists all dots.
             late.committers.add(transaction)
         yield stack
         while late.runs:
             with database.commit_lock:
+                progress = late.progress_of(spilled)
+                if progress is None and len(late.committers) > 1:  # The remaining runs are left to the others.
+                    late.committers.discard(transaction)
+                    break
+                builds.progress = progress and ("recording changes", *progress)
                 database.record_late_dots()
-                builds.progress = (
-                    ("recording changes", late.recorded, len(late.runs[0][1].writes)) if late.runs else None
-                )
             with suppress(OperationalError):  # It is too late for a cancellation.
                 pacing.pause()
 

@@ -15,7 +15,7 @@ from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_con
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
-from exdbsql.engine.txn.large.publication import run_with_totals
+from exdbsql.engine.txn.large.publication import late_run_to_await
 from exdbsql.engine.txn.system.transaction_ids import lost_id, write_outcome
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.engine.txn.triggers.deferred import fire_deferred
@@ -259,8 +259,8 @@ class Committer:
             self._guard.running.run(wait)
 
     def _await_totals(self, transaction: Transaction) -> None:
-        """Let a large commit record the totals of the written rows. Otherwise this one would record all in one step."""
-        late, awaited = self._engine.late_dots, run_with_totals(self._engine, transaction)
+        """Wait for the late totals of the written rows. The commit would otherwise record their whole run at once."""
+        late, awaited = self._engine.late_dots, late_run_to_await(self._engine, transaction)
 
         def wait() -> None:
             while late.committers and any(run is awaited for _, run, _ in tuple(late.runs)):

@@ -6,7 +6,7 @@ steps or take them, as during the installation of an exchange.
 """
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from itertools import islice
 from typing import TYPE_CHECKING, Final, cast
 
@@ -66,6 +66,13 @@ class LateDots:
     def count(self, dots: Dots) -> int:
         """Return an upper bound for the unrecorded dots of a table."""
         return sum(len(run.writes) for table, run, _ in self.runs if table is dots)
+
+    def progress_of(self, written: Collection[Writes]) -> tuple[int, int] | None:
+        """Return the recorded and total dots of the first run that has one of these writes, or None."""
+        for place, (_, run, _) in enumerate(self.runs):
+            if any(run.writes is one for one in written):
+                return 0 if place else min(self.recorded, len(run.writes)), len(run.writes)
+        return None
 
     def step(self) -> int:
         """Record some dots. Return the cost in rows, or 0 if none were left. An interrupted run starts again."""

@@ -125,17 +125,21 @@ def _may_stage(transaction: "Transaction", store: StoredTable, rows: int, is_on_
     return database.allowed_growth is None and (fits or (database.in_cluster and placement.open_files()))
 
 
-def run_with_totals(database: "EngineState", transaction: "Transaction") -> DotRun | None:
-    """If a commit needs totals that are not recorded yet, return the last run of `LateDots`. Spilled writes need none."""
-    counted = [one for one in transaction.overlays if one.store.definition.counters]
-    if counted:
-        spill_for_commit(transaction)
-    for overlay in counted:
-        keys = iter(() if overlay.is_spilled else overlay.writes)
-        while some := dict.fromkeys(islice(keys, STEP_DOTS)):
+def late_run_to_await(database: "EngineState", transaction: "Transaction") -> DotRun | None:
+    """Return the last run of `LateDots` if a commit needs its totals, or those of an earlier one.
+
+    The totals of spilled writes queue behind these runs. Writes that the commit would spill are therefore spilled now.
+    """
+    for overlay in transaction.overlays:
+        keys = iter(overlay.writes if overlay.store.definition.counters and not overlay.is_spilled else ())
+        while not overlay.is_spilled and (some := dict.fromkeys(islice(keys, STEP_DOTS))):
             with database.commit_lock:
-                if database.late_dots.has_totals_for(overlay.store.distributed, some):
-                    return database.late_dots.runs[-1][1]
+                late = database.late_dots
+                run = late.runs[-1][1] if late.has_totals_for(overlay.store.distributed, some) else None
+            if run is not None:
+                spill_for_commit(transaction)
+                if not overlay.is_spilled:
+                    return run
     return None
 
 

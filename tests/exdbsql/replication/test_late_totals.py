@@ -42,11 +42,12 @@ def test_a_writer_of_a_row_waits(tmp_path, monkeypatch, beside):
         try:
             assert reached.wait(DEADLINE_S)
             shown = nodes.connect(0).execute("SELECT pid > 0, phase, rows_done, rows_total FROM exdb_ddl_progress()")
-            assert shown.fetchall() == [(True, "recording changes", 10, 300)]
+            assert shown.fetchall() == [(True, "recording changes", 0, 300)]
             with pytest.raises(exdb.OperationalError, match="statement timeout"):
                 write(f"{beside}; UPDATE t SET n = n + 100 WHERE id = 300", 300)
             small = pool.submit(write, f"{beside}; UPDATE t SET n = n + 10 WHERE id = 300")
             write("INSERT INTO t VALUES (301, 0); INSERT INTO r VALUES (2)")
+            write("INSERT INTO r SELECT generate_series(1, 3000)")
             assert late.runs and not small.done()
             many = pool.submit(write, "UPDATE t SET n = n + 2 WHERE id <= 200")
             eventually(lambda: len(late.runs) == 2, "a large commit queues its totals without a wait")

@@ -323,6 +323,7 @@ def test_rows_on_disk_are_saved_in_flat_memory(cluster, monkeypatch):
             engine.placement.move_now(engine.tables["r"])
         tracemalloc.start()
         cluster.origin.execute("DROP TABLE r")
+        engine.await_saved_drops(engine.unsaved_drops)
         peaks.append(tracemalloc.get_traced_memory()[1])
         tracemalloc.stop()
     assert cluster.saved().count("INSERT") == 15000 and peaks[1] < 1.5 * peaks[0]
