@@ -287,7 +287,10 @@ def rehearsed_locally(database: EngineState, transaction: Transaction) -> Iterat
 
 @contextmanager
 def large_commit(database: EngineState, transaction: Transaction) -> Iterator[ExitStack]:
-    """After the commit in the block, record its dots, and then close its rehearsal and the yielded stack."""
+    """After the commit in the block, record its dots, and then close its rehearsal and the yielded stack.
+
+    The last committer also records the dots that others have left.
+    """
     late, pacing = database.late_dots, Pacing(database)
     with closing(transaction.own_builds()) as builds, ExitStack() as stack:
         spilled = [writes for _, writes in changes_of(transaction) if type(writes) is SpilledWrites]

@@ -5,16 +5,20 @@ They are compared with a replay, and with a twin that records all dots at once.
 
 import shutil
 from contextlib import closing
+from dataclasses import replace
 from random import Random
 
 import pytest
 
 import exdbsql
 from exdbsql.engine.mvcc.dots import version_vectors
+from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.placement import settings
 from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.txn.large import late_dots
+from exdbsql.schema.distribution.dot_set import DotSet
+from exdbsql.schema.distribution.knowledge import Knowledge
 
 pytestmark = pytest.mark.rocksdb
 
@@ -97,6 +101,30 @@ def test_commits_during_a_sweep_get_the_same_dots_in_a_replay(tmp_path, monkeypa
         with closing(exdbsql.connect(tmp_path / "copy")) as again:
             assert state(again.session.engine) == state(engine)
             assert again.session.engine.tables["t"].distributed.floor == engine.tables["t"].distributed.floor
+
+
+def test_a_tombstone_that_fills_a_gap_during_a_sweep_survives_the_replay(tmp_path):
+    other = version_vectors.origin_of(7, 1)
+    known = replace(Knowledge({other: 1000}), gaps=DotSet({other: (4, 5)}))
+    with closing(exdbsql.connect(tmp_path / "live")) as con:
+        con.autocommit, engine = True, con.session.engine
+        con.execute("CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY)")
+        store = engine.tables["t"]
+
+        def receive_deletions(keys):
+            dots, merge = [(key, (other, key)) for key in keys], (store, known, {}, (), ConflictLog())
+            engine.publish([(store, dict.fromkeys(keys))], 0, [(store, dots)], [merge])
+            store.distributed.knowledge = known
+
+        receive_deletions(range(10, 400))
+        steps = engine.exchange.forget_tombstones("t", [])
+        next(steps)
+        receive_deletions([5])
+        list(steps)
+        con.execute("INSERT INTO t VALUES (-1)")
+        shutil.copytree(tmp_path / "live", tmp_path / "copy", ignore=shutil.ignore_patterns(engine.disk.folder.name))
+        with closing(exdbsql.connect(tmp_path / "copy")) as again:
+            assert state(again.session.engine) == state(engine) and 5 in state(engine)[0]
 
 
 @pytest.mark.slow

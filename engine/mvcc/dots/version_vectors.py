@@ -274,8 +274,8 @@ class Dots:
     ) -> Iterator[tuple[int, int]]:
         """Drop the tombstones that `known_to_all` covers. Each step yields how many dots it has read and dropped.
 
-        A step first calls `log` with the vector that repeats it. One record for all steps would not do: a commit
-        between two steps builds on the remaining tombstones, and its replay must find them too.
+        Before a step drops any, it calls `log` with a vector whose replay drops the same ones. A commit between two
+        steps builds on the remaining tombstones, so its replay must find them too.
         """
         epoch = self.epoch
         for origin, block in self.storage.blocks_between(self.swept, known_to_all):
@@ -292,5 +292,6 @@ class Dots:
                     self.floor[origin] = max(self.floor.get(origin, 0), *gone)
                     self.forget(gone.values())
                 yield len(some), len(gone)
-        if self.epoch == epoch:
-            self.swept = merged(self.swept, known_to_all)
+                if self.epoch != epoch:  # A replay of later steps would also drop the tombstones that have arrived.
+                    return
+        self.swept = merged(self.swept, known_to_all)

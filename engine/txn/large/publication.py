@@ -19,6 +19,7 @@ from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
+from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
 from exdbsql.engine.mvcc.dots.version_vectors import DotRun
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
@@ -126,10 +127,11 @@ def _may_stage(transaction: "Transaction", store: StoredTable, rows: int, is_on_
 
 
 def late_run_to_await(database: "EngineState", transaction: "Transaction") -> DotRun | None:
-    """Return the last run of `LateDots` if a commit needs its totals, or those of an earlier one.
+    """Return the last run of `LateDots` if a commit writes a row whose totals are unrecorded.
 
-    The totals of spilled writes queue behind these runs. Writes that the commit would spill are therefore spilled now.
+    Such a commit first spills what it would spill anyway, because spilled writes queue their totals without a wait.
     """
+    pacing = Pacing(database)
     for overlay in transaction.overlays:
         keys = iter(overlay.writes if overlay.store.definition.counters and not overlay.is_spilled else ())
         while not overlay.is_spilled and (some := dict.fromkeys(islice(keys, STEP_DOTS))):
@@ -140,6 +142,7 @@ def late_run_to_await(database: "EngineState", transaction: "Transaction") -> Do
                 spill_for_commit(transaction)
                 if not overlay.is_spilled:
                     return run
+            pacing.pause()
     return None
 
 
