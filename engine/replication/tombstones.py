@@ -100,7 +100,7 @@ def forget(database: "EngineState", store: StoredTable, vectors: Iterable[Mappin
 
     for cost, count in dots.forget_tombstones(store, known, log):
         total += count
-        yield (cost + count) * (_COST_ON_DISK if store.is_on_disk else 1)
+        yield (cost + count) * _COST_ON_DISK if store.is_on_disk else cost
     return total
 
 
