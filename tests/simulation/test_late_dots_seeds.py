@@ -125,6 +125,8 @@ def test_a_tombstone_that_fills_a_gap_during_a_sweep_survives_the_replay(tmp_pat
         shutil.copytree(tmp_path / "live", tmp_path / "copy", ignore=shutil.ignore_patterns(engine.disk.folder.name))
         with closing(exdbsql.connect(tmp_path / "copy")) as again:
             assert state(again.session.engine) == state(engine) and 5 in state(engine)[0]
+        list(engine.exchange.forget_tombstones("t", []))
+        assert list(state(engine)[0]) == [-1]
 
 
 @pytest.mark.slow

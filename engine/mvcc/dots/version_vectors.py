@@ -275,7 +275,8 @@ class Dots:
         """Drop the tombstones that `known_to_all` covers. Each step yields how many dots it has read and dropped.
 
         Before a step drops any, it calls `log` with a vector whose replay drops the same ones. A commit between two
-        steps builds on the remaining tombstones, so its replay must find them too.
+        steps builds on the remaining tombstones, so its replay must find them too. The steps end early if `epoch`
+        changes, and a later call continues from `swept`.
         """
         epoch = self.epoch
         for origin, block in self.storage.blocks_between(self.swept, known_to_all):
@@ -291,6 +292,7 @@ class Dots:
                         log({origin: max(gone)})
                     self.floor[origin] = max(self.floor.get(origin, 0), *gone)
                     self.forget(gone.values())
+                self.swept[origin] = max(self.swept.get(origin, 0), min(known, some[-1][0]))
                 yield len(some), len(gone)
                 if self.epoch != epoch:  # A replay of later steps would also drop the tombstones that have arrived.
                     return

@@ -127,9 +127,9 @@ def _may_stage(transaction: "Transaction", store: StoredTable, rows: int, is_on_
 
 
 def late_run_to_await(database: "EngineState", transaction: "Transaction") -> DotRun | None:
-    """Return the last run of `LateDots` if a commit writes a row whose totals are unrecorded.
+    """Return the last run of `LateDots` if an unspilled write needs totals that are not recorded yet.
 
-    Such a commit first spills what it would spill anyway, because spilled writes queue their totals without a wait.
+    Before it returns a run, it calls `spill_for_commit`. Spilled writes queue behind the runs, and need no wait.
     """
     pacing = Pacing(database)
     for overlay in transaction.overlays:
@@ -142,7 +142,8 @@ def late_run_to_await(database: "EngineState", transaction: "Transaction") -> Do
                 spill_for_commit(transaction)
                 if not overlay.is_spilled:
                     return run
-            pacing.pause()
+            if len(overlay.writes) > MOST_UNSTAGED:  # A smaller commit may run in the server's event loop.
+                pacing.pause()
     return None
 
 

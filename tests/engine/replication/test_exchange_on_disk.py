@@ -23,7 +23,7 @@ from exdbsql.engine.mvcc.dots.dot_space import DotSpace
 from exdbsql.engine.mvcc.dots.version_vectors import Dots
 from exdbsql.engine.mvcc.staged_batch import StagedBatch
 from exdbsql.engine.placement import settings
-from exdbsql.engine.replication import installation, pieces
+from exdbsql.engine.replication import installation, pieces, tombstones
 from exdbsql.engine.replication.key_ranges import KeyRanges
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.large.spilling import spill_table
@@ -303,8 +303,9 @@ def test_a_sweep_reads_only_the_dots_since_there_was_no_tombstone(start):
     node.load(1, 100)
     assert node.exchange.tombstones("t") == 0
     node.run("DELETE FROM t WHERE id <= 5")
-    assert sum(node.exchange.forget_tombstones("t", [{1: 103}])) == 3
-    assert sum(node.exchange.forget_tombstones("t", [])) == 2
+    read_and_removed = 2 * tombstones._COST_ON_DISK
+    assert sum(node.exchange.forget_tombstones("t", [{1: 103}])) == 3 * read_and_removed
+    assert sum(node.exchange.forget_tombstones("t", [])) == 2 * read_and_removed
     assert node.exchange.tombstones("t") == 0
 
 
