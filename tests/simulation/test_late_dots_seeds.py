@@ -119,8 +119,10 @@ def test_a_tombstone_that_fills_a_gap_during_a_sweep_survives_the_replay(tmp_pat
         receive_deletions(range(10, 400))
         steps = engine.exchange.forget_tombstones("t", [])
         next(steps)
+        assert 10 < store.distributed.swept[other] < 399
         receive_deletions([5])
         list(steps)
+        assert store.distributed.swept[other] == 4
         con.execute("INSERT INTO t VALUES (-1)")
         shutil.copytree(tmp_path / "live", tmp_path / "copy", ignore=shutil.ignore_patterns(engine.disk.folder.name))
         with closing(exdbsql.connect(tmp_path / "copy")) as again:

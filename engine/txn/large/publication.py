@@ -129,7 +129,7 @@ def _may_stage(transaction: "Transaction", store: StoredTable, rows: int, is_on_
 def late_run_to_await(database: "EngineState", transaction: "Transaction") -> DotRun | None:
     """Return the last run of `LateDots` if an unspilled write needs totals that are not recorded yet.
 
-    Before it returns a run, it calls `spill_for_commit`. Spilled writes queue behind the runs, and need no wait.
+    On finding such a write it calls `spill_for_commit`, because spilled writes queue behind the runs without a wait.
     """
     pacing = Pacing(database)
     for overlay in transaction.overlays:
@@ -142,7 +142,7 @@ def late_run_to_await(database: "EngineState", transaction: "Transaction") -> Do
                 spill_for_commit(transaction)
                 if not overlay.is_spilled:
                     return run
-            if len(overlay.writes) > MOST_UNSTAGED:  # A smaller commit may run in the server's event loop.
+            if len(overlay.writes) > MOST_UNSTAGED:  # Few writes may commit in the event loop, which must not sleep.
                 pacing.pause()
     return None
 
