@@ -69,7 +69,10 @@ CONFINED_SITES: Final = 4
 RELAYED_BUILDS: Final = 4
 """Members fetch the plan of a rehearsal, and the leader acts for the origin towards sites."""
 
-SUPPORTED_LEVEL: Final = 4
+LEVEL_5_FORMS: Final = 5
+"""Definitions, values and records that a node of level 4 cannot read or applies differently."""
+
+SUPPORTED_LEVEL: Final = 5
 """The highest level of this version. A level includes all lower ones."""
 
 VERSION: Final = f"{PACKAGE_VERSION}+level{SUPPORTED_LEVEL}"

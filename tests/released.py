@@ -21,6 +21,7 @@ LEVEL_1_COMMIT = "2b5eeb6c"
 """The release of feature level 1, which has row locks but no weak table locks."""
 LEVEL_2_COMMIT = "9c5b04e6"
 LEVEL_3_COMMIT = "c407822d"
+LEVEL_4_COMMIT = "8b4e2471"
 """The latest release."""
 ROOT = Path(__file__).parent.parent
 LIBRARIES = Path(sys.prefix, "released")
@@ -32,7 +33,7 @@ SOURCES = Path(sys.prefix, "released-sources")
 @functools.cache
 def source(commit=COMMIT):
     """The folder with the released source. Outside CI, the test is skipped if the history lacks the commit."""
-    if commit == LEVEL_3_COMMIT:
+    if commit in (LEVEL_3_COMMIT, LEVEL_4_COMMIT):
         pytest.importorskip("rocksdict")
     folder = SOURCES / commit
     if folder.exists():

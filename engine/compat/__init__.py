@@ -12,7 +12,8 @@ release reached: the same definitions, the same rows, or an error. This version 
 - `startup_binding` and `startup_texts` give every start-up schema the texts that release 0.3.0 stored.
 
 Nodes of level 2 log the result of DDL, and can be members beside this version. `level_2.gate` finds the definitions
-that they cannot use, and `level_2.clients` hides those from their clients. `level_3` finds those that need level 4.
+that they cannot use, and `level_2.clients` hides those from their clients. `level_3` finds those that need level 4,
+and `level_4` those that need level 5.
 
 This package may import `schema` and all of `engine`. Only the modules that importlinter.toml lists may import it.
 """

@@ -120,6 +120,7 @@ class EngineState:
         on_doubtful_rows: called with definitions and node-local rows, before DDL or a snapshot may discard these.
         unsaved_drops: names the drops whose unshipped rows a thread is still saving. A checkpoint would lose these.
         has_level_4: tells whether that feature level is active. Lineages and the casts of foreign keys need it.
+        has_level_5: likewise. A standalone database has every level.
         keyring: seals and opens password verifiers.
         records_layouts: whether DDL maintains the dictionary's row layouts, which need feature level 3.
         after_schema_change: called under the commit lock, with the definitions that were replaced.
@@ -196,6 +197,7 @@ class EngineState:
         self.records_layouts = True
         self.keyring = Keyring()
         self.has_level_4: Callable[[], bool] = lambda: True
+        self.has_level_5: Callable[[], bool] = lambda: True
         self.after_schema_change: Callable[[Definitions], None] = lambda before: None
         self.has_other_writers: Callable[[], bool] = bool
         self.before_ddl: Callable[[], bool] | None = None

@@ -29,6 +29,7 @@ from exdbsql.cluster.features import (
     LEVEL_3_DDL,
     LEVEL_4_DDL,
     LEVEL_4_ROWS,
+    LEVEL_5_FORMS,
     LOCK_EPOCHS,
     STAGED_COMMITS,
     STORED_READS,
@@ -43,6 +44,7 @@ from exdbsql.cluster.threads.waits import Wait
 from exdbsql.common.forking import let_go
 from exdbsql.common.notifications import Sent
 from exdbsql.engine.compat.level_3 import level_4_forms
+from exdbsql.engine.compat.level_4 import level_5_forms
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.ddl.rehearsal import large_commit, rehearse_transaction
@@ -139,7 +141,8 @@ class Replication:
         self._start_timeout_s = start_timeout_s
         self._start_deadline = inf
         self.node: Any = None
-        engine.has_level_4 = self._has_level_4
+        engine.has_level_4 = partial(self._has_level, LEVEL_4_ROWS)
+        engine.has_level_5 = partial(self._has_level, LEVEL_5_FORMS)
         self._prepared: dict[bytes, PreparedCommit] = {}
         self._unknown: dict[str, bytes] = {}
         self._tokens = itertools.count()
@@ -654,7 +657,10 @@ class Replication:
         """Activate the feature levels that a commit needs."""
         if any(store.functional_indexes and store.kind is REPLICATED for store in transaction.by_table):
             self.prefer_level(ENTRY_INDEX_KEYS)
-        if (catalog := transaction.catalog) is not None and self.node.feature_level < LEVEL_4_DDL:
+        if (catalog := transaction.catalog) is not None and self.node.feature_level < LEVEL_5_FORMS:
+            for form in level_5_forms(catalog):
+                self.node.require_level(LEVEL_5_FORMS, form)
+        if catalog is not None and self.node.feature_level < LEVEL_4_DDL:
             for form in level_4_forms(catalog):
                 self.node.require_level(LEVEL_4_DDL, form)
         if catalog is not None and self.node.feature_level < LEVEL_3_DDL:
@@ -664,9 +670,9 @@ class Replication:
                 self.node.require_level(LEVEL_3_DDL, form)
         self._engine.sends_keys = self.node.feature_level >= ENTRY_INDEX_KEYS
 
-    def _has_level_4(self) -> bool:
+    def _has_level(self, level: int) -> bool:
         """Recovery begins before there is a node, and the state machine of a detached node is not told the level."""
-        return self.log.level >= LEVEL_4_ROWS or (self.node is not None and self.node.feature_level >= LEVEL_4_ROWS)
+        return self.log.level >= level or (self.node is not None and self.node.feature_level >= level)
 
     def prefer_level(self, level: int) -> None:
         """Activate a feature level if all members support it. Otherwise they apply entries under earlier rules."""

@@ -1,0 +1,27 @@
+"""Finds the definitions that a node of level 4 cannot read or applies differently. DDL that makes one needs level 5."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.parts import changed_entries, parts_of
+from exdbsql.schema.model.stored_calls import trees
+from exdbsql.schema.model.stored_texts import texts_of
+from exdbsql.schema.syntax import nodes
+from exdbsql.schema.syntax.tree import walk
+
+_FUNCTIONS: Final = frozenset({"pg_logical_emit_message"})
+
+
+def level_5_forms(catalog: PrivateCatalog) -> Iterator[str]:
+    """Describe each form that needs level 5 in the objects that DDL has created or changed."""
+    for part, _, _, new in changed_entries(parts_of(catalog.base), parts_of(catalog.dictionary)):
+        for one in texts_of(part, new) if new else ():
+            yield from _text_forms(one.text, catalog.dictionary)
+
+
+def _text_forms(text: str, dictionary: Dictionary) -> Iterator[str]:
+    for node in (node for _, tree in trees(text) for node in walk(tree)):
+        if isinstance(node, nodes.Call) and node.name in _FUNCTIONS and node.name not in dictionary.routines:
+            yield f"the function {node.name}"
