@@ -216,7 +216,7 @@ def _with_end(segment: Segment, following: Segment | None) -> Segment:
     with segment.path.open("r+b") as file:
         with suppress(Error):
             for commit in read_commits(file, size):
-                end, end_us, size = commit.position, commit.time_us, commit.end
+                end, end_us, size = commit.position, max(end_us, commit.time_us), commit.end
         if following is not None and following.follows != end.number:
             raise ValueError(f"{segment.path} is incomplete")
         file.truncate(size)

@@ -99,6 +99,14 @@ def noting_damage(note: Warn) -> Iterator[None]:
 
 
 def commits(series: Series, point: Point, note: Warn = bool, *, skips: bool = False) -> Iterator[Commit]:
+    """Like `recorded_commits`, but each commit has the time of its point, which never decreases."""
+    time_us = point.time_us
+    for commit in recorded_commits(series, point, note, skips=skips):
+        time_us = max(time_us, commit.time_us)
+        yield commit if commit.time_us == time_us else commit._replace(time_us=time_us)
+
+
+def recorded_commits(series: Series, point: Point, note: Warn, *, skips: bool) -> Iterator[Commit]:
     """Yield the commits after a point from `seek`. At a missing or damaged object, call `note`, and end or skip it."""
     expected: Point | None = point
     for start in series.starts(point):
