@@ -10,7 +10,8 @@ The log cannot serve these readers: it has entries that certification aborts, an
    again. A replicated commit has its position, time and role from its entry, and another from a "stamp" record.
 4. Recovery continues a run only if the files reach the place that the checkpoint or a "history" record names, and have
    no node-local commit that the log lacks.
-5. Times never decrease, and a clock of another node cannot move them beyond this node's.
+5. The times of marks never decrease, and a clock of another node cannot move them beyond this node's. A commit has the
+   time of its mark. From feature level 5 on, it has that of this node's clock if that is earlier.
 
 A small commit is encoded under the commit lock. A thread encodes a large one from a snapshot, and writes the files.
 While that thread is behind, a session waits before it commits many rows.
@@ -63,6 +64,7 @@ class RecordedDatabase(Owner, LoggedDatabase, Protocol):
     dictionary: Dictionary
     supervisor: Supervisor
     clock_us: Callable[[], int]
+    has_level_5: Callable[[], bool]
     commit_lock: Any
     sequences: Any
 
@@ -91,7 +93,7 @@ class History:
         self.on_start: Callable[[], object] = bool
         self.entry_stamp: Stamp | None = None
         self.logged_stamp: Stamp | None = None
-        self.announced: tuple[Mark, bool, str] | None = None
+        self.announced: tuple[Mark, bool, Stamp] | None = None
         self.missed: object = None
         self._database: RecordedDatabase = proxy(database)
         self.new_dictionary = database.dictionary.new
@@ -197,6 +199,10 @@ class History:
     def _now(self) -> int:
         return max(self.place.time_us, self._database.clock_us())
 
+    def _commit_time(self) -> int:
+        now_us = self._database.clock_us()
+        return now_us if now_us >= self.place.time_us or self._database.has_level_5() else self.place.time_us
+
     def _replace_ended_run(self) -> None:
         writer, place = self.writer, self.place
         may_retry = writer.has_failed(place.run) and monotonic() > writer.failed_at + RETRY_S and not writer.is_full
@@ -271,14 +277,15 @@ class History:
         run, cluster, (entry, serial), time_us = self.place
         if index <= entry:  # It was recorded before a restart.
             return None
+        now_us = self._commit_time()
         if stamp is not None:
-            time_us, role = max(time_us, min(stamp[0], self._database.clock_us())), stamp[1]
-        self.announced = Mark(run, cluster, Position(index, serial), time_us), True, role
+            time_us, role = max(time_us, min(stamp[0], now_us)), stamp[1]
+        self.announced = Mark(run, cluster, Position(index, serial), time_us), True, (min(time_us, now_us), role)
         return kept
 
     def announce_local(self, role: str = "") -> bool:
         """Like `announce`, for a commit outside the replicated log. Errors are those of the write-ahead log."""
-        stamp = self.logged_stamp if self._is_recovering else (self._now(), role)
+        stamp = self.logged_stamp if self._is_recovering else (self._commit_time(), role)
         self.announced = self.logged_stamp = None
         if stamp is None or not self.is_recording:
             return False
@@ -286,7 +293,7 @@ class History:
         if (redo := self._database.redo) is not None:
             self._has_unused_stamp = True
             redo.stamp(serial + 1, *stamp)
-        self.announced = Mark(run, cluster, Position(entry, serial + 1), max(time_us, stamp[0])), False, stamp[1]
+        self.announced = Mark(run, cluster, Position(entry, serial + 1), max(time_us, stamp[0])), False, stamp
         return True
 
     def add(
@@ -298,7 +305,7 @@ class History:
     ) -> None:
         """Record the announced commit, after it is logged and before it is applied. A large exchange is `incoming`."""
         assert self.announced is not None
-        (mark, is_entry, role), writer = self.announced, self.writer
+        (mark, is_entry, stamp), writer = self.announced, self.writer
         if writer.is_full and self._is_recovering:
             writer.flush()
         elif writer.is_full:
@@ -306,7 +313,7 @@ class History:
         try:
             if not writer.has_failed(mark.run):
                 versions = pack([dots_to_wire(self._database, dots), merges_to_wire(merges)]) if dots or merges else b""
-                head = [[*mark.position], is_entry, mark.time_us, role, self._moved_sequences(is_entry), versions]
+                head = [[*mark.position], is_entry, *stamp, self._moved_sequences(is_entry), versions]
                 self._replayed_head = head if self._is_recovering and is_entry and dots else []
                 writer.put(self._item(mark, head, changes, incoming))
         except Exception as problem:  # noqa: BLE001 - the commit must take effect without its history
