@@ -5,7 +5,8 @@ from one definition to the next. Compiled defaults, USING expressions and genera
 
 The origin may call a function again at its commit, for rows that others have changed, so its values must depend only
 on the row. Volatile defaults and USING expressions become ordinary writes (:mod:`exdbsql.engine.ddl.new_columns`). A
-volatile CHECK such as ``expires > now()`` is evaluated only by a statement that adds it or converts its columns.
+volatile CHECK such as ``expires > now()`` is evaluated only by a statement that adds it or converts its columns. So is
+a CHECK that uses the session's time zone, which also tests the rows that others have changed meanwhile.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -24,7 +25,7 @@ from exdbsql.schema.changes.action_order import in_steps
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.changes.partition_statements import partition_steps
 from exdbsql.schema.model.ddl_actions import SetExpression, SetType
-from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, RenameLabel
+from exdbsql.schema.model.ddl_statements import AlterDomain, AlterTable, AlterType, DdlStatement, RenameLabel
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded, expanded_column
 from exdbsql.schema.model.expressions import referenced_columns
@@ -87,15 +88,17 @@ def row_change(
     return _in_style(statement, new, change) if transaction is None else _reporting(new, change)
 
 
-def validating(statement: DdlStatement, made: Dictionary, new: Table, change: RowChange) -> RowChange:
+def validating(statement: DdlStatement, old: Table, made: Dictionary, new: Table, change: RowChange) -> RowChange:
     """Like `row_change`, for a conversion that needs no expression."""
-    accepted = _accepted(made, new)
+    accepted = _accepted(statement, old, made, new)
     return _in_style(statement, new, lambda row: accepted(change(row)))
 
 
 def _in_style(statement: DdlStatement, new: Table, change: RowChange) -> RowChange:
     """The function with the settings of the statement, whenever it is called."""
     style = conversion_style() if isinstance(statement, AlterTable) else ISO_ONLY
+    if isinstance(statement, AlterDomain):
+        style = replace(style, zone=conversion_style().zone)
     if type_changes(statement):
         change = partial(input_clock.at_time, input_clock.current.get()(), change)
     return _reporting(new, partial(style.run, change))
@@ -105,13 +108,27 @@ def _reporting(new: Table, change: RowChange) -> RowChange:
     return with_known_errors(f"an expression of table {new.name}", change)
 
 
-def _accepted(made: Dictionary, new: Table) -> RowChange:
+def _accepted(step: DdlStatement, old: Table, made: Dictionary, new: Table) -> RowChange:
     """The function that refuses rows which `new` does not allow, whenever they are asked about."""
-    new = expanded(new)
+    old, new = expanded(old), expanded(new)
     lasting = tuple(
-        check for check in new.checks if check.is_valid and not compiler().check_is_volatile(made, new, check)
+        check
+        for check in new.checks
+        if (_is_due(step, old, check) if check.uses_session_zone else check.is_valid)
+        and not compiler().check_is_volatile(made, new, check)
     )
-    return compiler().accepted_function(replace(new, checks=lasting), Definitions(made, _NO_TABLES))
+    return compiler().accepted_function(new, Definitions(made, _NO_TABLES), lasting)
+
+
+def _is_due(step: DdlStatement, old: Table, check: Check) -> bool:
+    """Whether a step adds or validates a check, or converts one of its columns."""
+    if not check.is_valid or isinstance(step, AlterType) or only_renames(step):
+        return False
+    if isinstance(step, AlterDomain):
+        before, after = (sum(one.is_valid for one in domain.checks) for domain in (step.old, step.new))
+        return after > before and check not in old.checks
+    retyped = {action.name for action in type_changes(step)} | regenerated_columns(step)
+    return check not in old.checks or bool(retyped and retyped & set(referenced_columns(check.expression)))
 
 
 def check_now(
@@ -127,16 +144,9 @@ def check_now(
         return
     added = _unvalidated_domain_checks(old, new) if isinstance(step, AlterTable) else []
     old, new = expanded(old), expanded(new)
-    retyped = {action.name for action in type_changes(step)} | regenerated_columns(step)
-    added += [
-        check
-        for check in new.checks
-        if check.is_valid
-        and (check not in old.checks or (retyped and retyped.intersection(referenced_columns(check.expression))))
-        and compiler().check_is_volatile(made, new, check)
-    ]
+    added += [one for one in new.checks if _is_due(step, old, one) and compiler().check_is_volatile(made, new, one)]
     if added:
-        asked = compiler().accepted_function(replace(new, checks=tuple(added)), Definitions(made, _NO_TABLES))
+        asked = compiler().accepted_function(new, Definitions(made, _NO_TABLES), added)
         ask = with_known_errors(f"a constraint of table {new.name}", lambda row: asked(row, transaction))
         for row in rows():
             ask(row)
@@ -153,7 +163,7 @@ def _unvalidated_domain_checks(old: Table, new: Table) -> list[Check]:
 def _row_change(
     statement: DdlStatement, before: Dictionary, old: Table, made: Dictionary, new: Table, transaction: object
 ) -> RowChange:
-    accepted = _accepted(made, new)
+    accepted = _accepted(statement, old, made, new)
     parts = _parts(statement, old, new)
     if parts is None:
         follow = RowMapping(kept_sources(statement, old, new)).row_change(old, new)

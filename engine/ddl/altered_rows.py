@@ -22,7 +22,13 @@ from exdbsql.engine.ddl.alterations import (
     type_changes,
     validating,
 )
-from exdbsql.engine.ddl.definition_changes import checked_indexes, needs_rebuild, only_renames, refuse_by_rows
+from exdbsql.engine.ddl.definition_changes import (
+    checked_indexes,
+    needs_rebuild,
+    only_renames,
+    promised_by,
+    refuse_by_rows,
+)
 from exdbsql.engine.ddl.inherited_indexes import inherited_indexes
 from exdbsql.engine.ddl.new_columns import (
     adding_value,
@@ -510,7 +516,7 @@ def _checked_change(action: Action, transaction: "Transaction", step: RowMapping
         return action.row_change(transaction)
     change = step.row_change(action.old, action.new)
     assert change is not None, "a column is added"
-    return validating(action.statement, action.made, action.new, change)
+    return validating(action.statement, action.old, action.made, action.new, change)
 
 
 def _sources(action: Action, transaction: "Transaction") -> tuple[Source, ...]:
@@ -556,8 +562,8 @@ def _may_reject_rows(action: Action, step: RowMapping) -> bool:
         return False
     old, new = expanded(action.old), expanded(action.new)
     has_new_labels = any(source.labels is not None for source in step.sources)
-    known = set() if has_new_labels else {check.expression for check in old.checks if check.is_valid}
-    return any(check.is_valid and check.expression not in known for check in new.checks) or any(
+    known = set() if has_new_labels else promised_by(check for check in old.checks if check.is_valid)
+    return not promised_by(check for check in new.checks if check.is_valid) <= known or any(
         column.not_null and source.position is not None and not old.columns[source.position].not_null
         for column, source in zip(new.columns, step.sources, strict=True)
     )

@@ -1,6 +1,7 @@
 """Classifies table changes: whether they need a rebuild, and whether all nodes would reach the same outcome."""
 
-from collections.abc import Collection
+from collections import Counter
+from collections.abc import Collection, Iterable
 
 from exdbsql.engine.txn.rebuilds import unique_definitions
 from exdbsql.schema.errors import DdlNotSupportedError
@@ -17,7 +18,7 @@ from exdbsql.schema.model.ddl_statements import (
 )
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded
-from exdbsql.schema.model.table import Column, IndexDef, Table
+from exdbsql.schema.model.table import Check, Column, IndexDef, Table
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.nested_types import converts_to
 from exdbsql.schema.types.range_types import RangeType
@@ -57,8 +58,17 @@ def _promises(table: Table) -> set[object]:
     found: set[object] = set()
     for new_rows in (True, False):
         keys = sorted((key.columns, key.parent_columns) for key in table.foreign_keys if new_rows or key.is_valid)
-        checks = [check.expression for check in table.checks if new_rows or check.is_valid]
+        checks = promised_by(check for check in table.checks if new_rows or check.is_valid)
         found.update((new_rows, constraint) for constraint in (*checks, *enumerate(keys)))
+    return found
+
+
+def promised_by(checks: Iterable[Check]) -> set[tuple[str, int]]:
+    """The conditions of some checks. Equal ones are numbered if they use the session's zone, so each is validated."""
+    found, counts = set(), Counter[str]()
+    for check in checks:
+        counts[check.expression] += check.uses_session_zone
+        found.add((check.expression, counts[check.expression] if check.uses_session_zone else 0))
     return found
 
 

@@ -24,6 +24,8 @@ from exdbsql.schema.errors import ConflictError, DdlNotSupportedError
 from exdbsql.schema.model.ddl_actions import AddColumn, AlterAction, SetExpression
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.domains import expanded
+from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.threads.preemption import yielding
 
@@ -101,8 +103,10 @@ def with_key_last(statement: DdlStatement, before: Dictionary) -> DdlStatement:
 def adding_value(transaction: "Transaction", catalog: "PrivateCatalog", table: Table, position: int) -> RowChange:
     """The function that puts a new value of a volatile default into a row, and checks the row."""
     value = compiler().default_function(table, catalog, position)
-    valid = tuple(check for check in table.checks if check.is_valid)
-    accepted = compiler().accepted_function(replace(table, checks=valid), catalog)
+    valid = expanded(replace(table, checks=tuple(check for check in table.checks if check.is_valid))).checks
+    name = table.columns[position].name
+    due = [one for one in valid if not one.uses_session_zone or name in referenced_columns(one.expression)]
+    accepted = compiler().accepted_function(table, catalog, due)
     return lambda row: accepted((*row[:position], value(transaction), *row[position + 1 :]), transaction)
 
 

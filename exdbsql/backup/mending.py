@@ -193,7 +193,7 @@ class MendedEngine(Engine):
                 )
         for at, check in enumerate(checks):
             is_lasting = check.is_valid and not compiler().check_is_volatile(self.dictionary, table, check)
-            if is_lasting and self._has_row(table, f"NOT ({check.expression})"):
+            if is_lasting and not check.uses_session_zone and self._has_row(table, f"NOT ({check.expression})"):
                 checks[at] = replace(check, is_valid=False)
                 self.losses.append(
                     f'table "{table.name}": check "{check.name}" is now NOT VALID, because outdated rows violate it'

@@ -26,10 +26,12 @@ from exdbsql.engine.disk.binding import require_rocksdb
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.query import dictionary as public
 from exdbsql.engine.query.bound.literals import may_have_styled_dates, with_iso_dates
+from exdbsql.engine.query.definitions.time_zones import utc_warnings
 from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.new_texts import with_new_texts
+from exdbsql.schema.changes.check_zones import with_all_marks
 from exdbsql.schema.credentials.passwords import redact
 from exdbsql.schema.ddl.files import definitions_in, schema_text
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
@@ -71,13 +73,19 @@ class SeededDictionary(public.Dictionary):
 
 
 def split_seed(dictionary: Dictionary) -> tuple[Dictionary, Seed | None]:
-    """The definitions alone, and the seed data if there is any."""
+    """The definitions of a new database, and the seed data if there is any.
+
+    A cluster begins with the `canonical` definitions, which lack the marks of checks. Its seed adds them.
+    """
     seed = None
     if isinstance(dictionary, SeededDictionary):
         seed, dictionary = dictionary.seed, new_dictionary(**_definitions(dictionary))
-    if dictionary.access != INITIAL_ACCESS:
+    marked = with_all_marks(dictionary)
+    for warning in utc_warnings(new_dictionary(), marked):
+        log.warning("start-up schema: %s", warning)
+    if dictionary.access != INITIAL_ACCESS or marked is not dictionary:
         seed = replace(seed or Seed({}, {}), access=dictionary.access)
-    return dictionary, seed
+    return marked, seed
 
 
 def _definitions(dictionary: Dictionary) -> dict[str, Any]:

@@ -14,14 +14,16 @@ from exdbsql.engine.compat.level_3 import level_3_access
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.txn.commits import DefinitionChange, PreparedCommit
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.engine.txn.write_set import write_set_of
 from exdbsql.replication import commit_ids
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema import sqlstate
+from exdbsql.schema.changes.check_zones import with_all_marks
 from exdbsql.schema.changes.sealing import admitted_to, with_sealed_verifiers
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.model.access import INITIAL_ACCESS
+from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import delta_between
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import TableKind
@@ -49,7 +51,7 @@ class ClusterSeed:
         self._command: bytes | None = None
         self._cluster_id = 0
         self._access = self._basic_access = level_3_access(seed.access)
-        self._has_warned = False
+        self._has_warned = self._marks_checks = False
 
     def pending_command(self, engine: Engine, cluster_id: int = 0) -> bytes | None:
         """The command that inserts the data, or None if `engine` is not at the start of a log with these definitions.
@@ -61,7 +63,9 @@ class ClusterSeed:
             self._command, self._cluster_id = None, cluster_id
         if (access := self.data.access if engine.has_level_4() else self._basic_access) != self._access:
             self._command, self._access = None, access
-        if engine.applied_position:
+        if (marks_checks := engine.has_level_5()) != self._marks_checks:
+            self._command, self._marks_checks = None, marks_checks
+        if engine.applied_position or (self.data == Seed({}, {}) and not marks_checks):
             self._command = None
         elif self._command is None and engine.dictionary.digest() == self._digest:
             self._command = self._make_command(engine)
@@ -80,10 +84,12 @@ class ClusterSeed:
         made = (
             dictionary if access == INITIAL_ACCESS else dictionary.changed(access=admitted_to(access, self._cluster_id))
         )
+        made = with_all_marks(made) if self._marks_checks else made
+        tables = tuple(TableChange(new.id) for _, new in changed_tables(dictionary, made) if new)
         made = with_sealed_verifiers(dictionary.access, made, engine.keyring)
         made = replace(made, next_table_id=made.next_table_id + 1)  # aborts a seed that was proposed as text
         positions = {one: (upcoming, False) for one, upcoming in sequences.items()}
-        resolved = ResolvedDdl(delta_between(dictionary, made), sequences=positions, is_seed=True)
+        resolved = ResolvedDdl(delta_between(dictionary, made), tables, sequences=positions, is_seed=True)
         prepared = PreparedCommit(rows, definitions=DefinitionChange(resolved, dictionary, made))
         command = transaction_command(_TOKEN, prepared)
         if len(command) > COMMAND_LIMIT:

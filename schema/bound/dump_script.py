@@ -18,15 +18,16 @@ from exdbsql.schema.model.extensions import create_extension_sql
 from exdbsql.schema.model.large_objects import PAGE_BYTES, LargeObject
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.parts import value_of
-from exdbsql.schema.model.printer import add_foreign_key_sql, check_sql
+from exdbsql.schema.model.printer import add_foreign_key_sql
 from exdbsql.schema.model.publication_printer import publications_sql
-from exdbsql.schema.model.routine_printer import routine_name_sql
+from exdbsql.schema.model.routine_printer import quoted_body, routine_name_sql
 from exdbsql.schema.model.routine_script import Item, in_order, triggers_sql
 from exdbsql.schema.model.script import deepest_first, dictionary_sql, tables_in_order
 from exdbsql.schema.model.search_path import Names, SearchPath
-from exdbsql.schema.model.table import CommentKey, Table, TableKind
+from exdbsql.schema.model.table import Check, CommentKey, Table, TableKind
 from exdbsql.schema.structures.persistent_map import PersistentMap
-from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.types.domain_types import Domain, DomainCheck
+from exdbsql.schema.types.nested_types import user_types
 
 _SETTINGS: Final = ("SET client_encoding = 'UTF8';", "SET search_path = public;", "SET TIME ZONE 'UTC';")
 _PUT_BYTES: Final = 256 * 1024
@@ -50,6 +51,7 @@ class DumpScript:
         self._dictionary = type(dictionary)(**own, schemas=frozenset(), databases=PersistentMap())
         stored = {name: _loadable(table) for name, table in own["tables"].items() if table.query is None}
         self.tables, _ = tables_in_order(stored)
+        self._domains = _loadable_domains(self._dictionary)
 
     def _own(self, objects: Mapping[str, Any]) -> dict[str, Any]:
         return {name: made for name, made in sorted(objects.items()) if split_name(name)[0] == self._database}
@@ -66,13 +68,8 @@ class DumpScript:
         for extension in self._own(self.names.dictionary.extensions).values():
             yield from create_extension_sql(extension, stored=False)
         own = self._dictionary
-        types = {
-            name: replace(made, checks=tuple(check for check in made.checks if check.is_valid))
-            for name, made in own.types.items()
-            if isinstance(made, Domain)
-        }
         tables = own.tables.updated((table.name, table) for table in self.tables)
-        created = replace(own, tables=tables, types=own.types.updated(types))
+        created = replace(own, tables=tables, types=own.types.updated(self._domains))
         script = dictionary_sql(created, with_triggers=False, reordered=partial(self._in_dependency_order, created))
         yield from map(self.names.shown_sql, script)
         yield "COMMIT;"
@@ -115,15 +112,23 @@ class DumpScript:
             table = self._dictionary.tables[declared.name]
             for check in table.checks:
                 if check not in declared.checks:
-                    constraint = f"CONSTRAINT {quote_name(check.name)} {check_sql(check)}"
-                    yield f"ALTER TABLE {quote_name(table.name)} ADD {constraint};"
+                    yield from self._late_check("TABLE", table.name, check)
             yield from (
                 f"{add_foreign_key_sql(table, k)};" for k in table.foreign_keys if k not in declared.foreign_keys
             )
         for made in self._dictionary.types.values():
-            for name, expression, is_valid in made.checks if isinstance(made, Domain) else ():
-                if not is_valid:
-                    yield f"ALTER DOMAIN {made} ADD CONSTRAINT {quote_name(name)} CHECK ({expression}) NOT VALID;"
+            for one in made.checks if isinstance(made, Domain) else ():
+                if one not in self._domains[made.name].checks:
+                    yield from self._late_check("DOMAIN", made.name, one)
+
+    def _late_check(self, kind: str, owner: str, check: Check | DomainCheck) -> Iterator[str]:
+        """Add a check after the rows. If these were written in other time zones, it may have to stay NOT VALID."""
+        alter, name = f"ALTER {kind} {self.names.shown(owner)}", quote_name(bare_name(check.name))
+        yield f"{alter} ADD CONSTRAINT {name} CHECK ({check.expression}) NOT VALID;"
+        if check.is_valid:
+            warning = f"RAISE WARNING 'constraint % stays NOT VALID: %', {quote_text(name)}, SQLERRM"
+            handler = f"EXCEPTION WHEN check_violation OR feature_not_supported THEN {warning}"
+            yield f"DO {quoted_body(f'BEGIN {alter} VALIDATE CONSTRAINT {name}; {handler}; END')};"
 
     def _kind(self, kind: str, name: str) -> str:
         """The words with which ALTER and COMMENT name the object."""
@@ -219,13 +224,29 @@ def _put(oid: int, start: int, data: bytes | bytearray) -> str:
     return f"SELECT pg_catalog.lo_put('{oid}', {start}, '\\x{data.hex()}');"
 
 
+def _holds_for_all(check: Check | DomainCheck) -> bool:
+    """Whether every stored row satisfies a check in the time zone of the script."""
+    return check.is_valid and not check.uses_session_zone
+
+
+def _loadable_domains(dictionary: Dictionary) -> dict[str, Domain]:
+    """Like `_loadable`. The domain of a stored field cannot get a check later."""
+    columns = (one for table in dictionary.tables.values() for one in table.columns)
+    of_fields = {made.name for one in columns for made in user_types(one.type)}
+    return {
+        name: made if name in of_fields else replace(made, checks=tuple(filter(_holds_for_all, made.checks)))
+        for name, made in dictionary.types.items()
+        if isinstance(made, Domain)
+    }
+
+
 def _loadable(table: Table) -> Table:
     """The table without the constraints that could refuse its rows while they are loaded.
 
     A cluster cannot add a constraint to an existing LOCAL or DISTRIBUTED table, so those keep their foreign keys.
     """
     keys = () if table.kind is TableKind.REPLICATED else tuple(key for key in table.foreign_keys if key.is_valid)
-    return replace(table, checks=tuple(check for check in table.checks if check.is_valid), foreign_keys=keys)
+    return replace(table, checks=tuple(filter(_holds_for_all, table.checks)), foreign_keys=keys)
 
 
 def _changes(target: str, initial: frozenset[Grant], wanted: frozenset[Grant]) -> Iterator[str]:

@@ -17,6 +17,7 @@ from exdbsql.schema.changes import (
     trigger_changes,
 )
 from exdbsql.schema.changes.alter_changes import alter_table
+from exdbsql.schema.changes.check_zones import with_marked_domain, with_marked_table
 from exdbsql.schema.changes.collation_changes import with_key_rules
 from exdbsql.schema.changes.composite_changes import with_current_types
 from exdbsql.schema.changes.dependents import with_dependents, without_lost
@@ -123,7 +124,9 @@ def _applied(dictionary: Dictionary, stmt: ddl.DdlStatement) -> Dictionary:
     if isinstance(stmt, ddl.CreateDomain | ddl.AlterDomain):
         require_independent_domain(dictionary, stmt.new if isinstance(stmt, ddl.AlterDomain) else stmt.type)
     materialized_views.require_applicable(dictionary, stmt)
-    return _completed(dictionary, direct_effect(dictionary, stmt), stmt)
+    stmt = with_marked_domain(dictionary, stmt) if stmt.marks_checks else stmt
+    made = _completed(dictionary, direct_effect(dictionary, stmt), stmt)
+    return with_marked_table(dictionary, made, stmt) if stmt.marks_checks and made is not dictionary else made
 
 
 @overridable

@@ -8,7 +8,7 @@ from exdbsql.schema.extensions.manifests import Manifest
 from exdbsql.schema.model.refs import Changes, Ref
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.stored_texts import StoredText
-from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.model.table import Check, Table, View
 from exdbsql.schema.types.sql_types import SqlType
 
 D = TypeVar("D")
@@ -44,7 +44,8 @@ class Binder(NamedTuple, Generic[D]):
     retyped: Callable[[StoredText, str, D, D], str]
     row_type: Callable[[str, D], SqlType]
     view_row_type: Callable[[D, View], SqlType]
-    bound_check: Callable[[D, Table, str], Any]
+    bound_check: Callable[[D, Table, Check], Any]
+    reads_zone: Callable[[D, Table, str], bool]
     catalog_source: Callable[[Any], Any]
     column_names: Callable[[str, D], Sequence[str]]
     qualified_statement: Callable[[str, Routine | None, Any], str]

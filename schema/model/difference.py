@@ -167,7 +167,13 @@ def _describe(column: Column) -> str:
 
 
 def _printed(to_sql: Callable[[Named], str]) -> Callable[[str, Named, Named, Sides], list[str]]:
-    return lambda what, mine, theirs, sides: [_both(what, to_sql(mine), to_sql(theirs), sides)]
+    """DDL text lacks the time zone of a check, so definitions can differ and print alike."""
+
+    def lines(what: str, mine: Named, theirs: Named, sides: Sides) -> list[str]:
+        here, there = to_sql(mine), to_sql(theirs)
+        return [_both(what, here, there, sides)] * (here != there)
+
+    return lines
 
 
 def _both(what: str, mine: str, theirs: str, sides: Sides) -> str:

@@ -18,7 +18,8 @@ from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.syntax.tree import find_all
 from exdbsql.schema.types.collations import collate_sql
 from exdbsql.schema.types.domain_types import Domain
-from exdbsql.schema.types.nested_types import has_field_domains
+from exdbsql.schema.types.nested_types import has_field_domains, user_types
+from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import stored_type_sql
 
 VALUE: Final = "value"
@@ -37,13 +38,23 @@ _over_column: Final = text_cache(1024)(with_renamed_column)
 def expanded(table: Table) -> Table:
     """An equivalent table without domains. A column's own default takes precedence."""
     inherited = tuple(check for one in table.columns if one.domain for check in _checks(one.domain, one))
-    of_fields = (
-        Check(FIELD_CHECK, f"{FIELD_CHECK}({quote_name(c.name)})") for c in table.columns if has_field_domains(c.type)
-    )
-    inherited += tuple(check for check in of_fields if check not in table.checks)
+    of_fields = (_field_check(one) for one in table.columns if has_field_domains(one.type))
+    inherited += tuple(check for check in of_fields if all(check.expression != one.expression for one in table.checks))
+    if table.kind is TableKind.DISTRIBUTED:
+        inherited = tuple(replace(check, uses_session_zone=False) for check in inherited)
     columns = tuple(map(expanded_column, table.columns))
     is_same = columns == table.columns and not inherited
     return table if is_same else replace(table, columns=columns, checks=inherited + table.checks)
+
+
+def has_zoned_domains(kind: SqlType) -> bool:
+    """Whether a domain at any depth has a check that uses the session's time zone."""
+    return any(check.uses_session_zone for one in user_types(kind) if isinstance(one, Domain) for check in one.checks)
+
+
+def _field_check(column: Column) -> Check:
+    uses_zone = has_zoned_domains(column.type)
+    return Check(FIELD_CHECK, f"{FIELD_CHECK}({quote_name(column.name)})", uses_session_zone=uses_zone)
 
 
 def _checks(domain: Domain, column: Column) -> Iterator[Check]:
@@ -53,7 +64,7 @@ def _checks(domain: Domain, column: Column) -> Iterator[Check]:
                 yield Check(ELEMENT_CHECK, f"{ELEMENT_CHECK}({quote_name(column.name)})")
             for check in _checks(element, column):
                 yield replace(check, expression=f"{ELEMENT_CHECK}({quote_name(column.name)}, {check.expression})")
-        yield from (Check(name, _condition(text, column), is_valid) for name, text, is_valid in one.checks)
+        yield from (Check(name, _condition(text, column), *flags) for name, text, *flags in one.checks)
 
 
 def _condition(text: str, column: Column) -> str:
@@ -86,6 +97,6 @@ def create_domain_sql(domain: Domain) -> str:
         parts.append(f"DEFAULT {domain.default or 'NULL'}")
     if domain.not_null:
         parts.append("NOT NULL")
-    for name, expression, is_valid in domain.checks:
+    for name, expression, is_valid, _ in domain.checks:
         parts.append(f"CONSTRAINT {quote_name(name)} CHECK ({expression}){'' if is_valid else ' NOT VALID'}")
     return " ".join(parts)

@@ -117,11 +117,14 @@ class Check:
     """A CHECK constraint; `expression` is SQL text that is not false for any row.
 
     `is_valid` is False from NOT VALID until VALIDATE CONSTRAINT: older rows may violate the constraint.
+    With `uses_session_zone`, it computes in the writer's time zone and not in UTC. Nothing may then test a stored row
+    again, because that zone is unknown.
     """
 
     name: str
     expression: str
     is_valid: bool = True
+    uses_session_zone: bool = False
 
 
 class ReferentialAction(Enum):

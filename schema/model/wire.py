@@ -56,7 +56,7 @@ def table_to_wire(table: Table) -> list[Any]:
         [column_to_wire(column) for column in table.columns],
         _constraint_to_wire(table.primary_key) if table.primary_key else None,
         [_constraint_to_wire(key) for key in table.uniques],
-        [_constraint_to_wire(check) for check in table.checks],
+        [_check_to_wire(check) for check in table.checks],
         [_constraint_to_wire(key) for key in table.foreign_keys],
         *(() if table.query is None and is_plain else (table.query, table.is_populated)),
         *(() if is_plain else (table.enforces_references,)),
@@ -79,7 +79,8 @@ def type_to_wire(enum: SqlType) -> list[Any]:
     ):
         return [structure_to_wire(enum)]
     if isinstance(enum, Domain):
-        return [enum.name, stored_type_sql(enum.base), enum.not_null, enum.default, list(map(list, enum.checks))]
+        checks = [one.to_wire() for one in enum.checks]
+        return [enum.name, stored_type_sql(enum.base), enum.not_null, enum.default, checks]
     return [enum.name, list(enum.labels or ())]
 
 
@@ -93,7 +94,7 @@ def type_from_wire(packed: Any) -> SqlType:
         return structure_from_wire(packed[0])
     if len(packed) > 2:
         name, base, not_null, default, listed = packed
-        checks = from_wire(tuple[DomainCheck, ...], listed)
+        checks = tuple(map(DomainCheck.from_wire, listed))
         return Domain(
             require_text(name),
             base=parse_type(require_text(base)),
@@ -116,7 +117,7 @@ def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
         columns=tuple(_column_from_wire(column, types) for column in columns),
         primary_key=None if primary_key is None else _constraints_from_wire(UniqueKey, [primary_key])[0],
         uniques=_constraints_from_wire(UniqueKey, uniques),
-        checks=_constraints_from_wire(Check, checks),
+        checks=tuple(Check(*DomainCheck.from_wire(one if len(one) > 2 else [*one, True])) for one in checks),
         foreign_keys=_constraints_from_wire(ForeignKey, foreign_keys),
         query=_or_none(query),
         is_populated=bool(is_populated),
@@ -188,14 +189,20 @@ def view_from_wire(packed: Any) -> View:
     return from_wire(View, [name, query, columns, False, *(options or ("", ()))])
 
 
-def _constraint_to_wire(constraint: UniqueKey | Check | ForeignKey) -> list[Any]:
+def _check_to_wire(check: Check) -> list[Any]:
+    """The form of a domain's check. A valid check in UTC has only its name and its expression."""
+    packed = DomainCheck(*fields_to_wire(check)).to_wire()
+    return packed[:2] if packed[2:] == [True] else packed
+
+
+def _constraint_to_wire(constraint: UniqueKey | ForeignKey) -> list[Any]:
     """Only NOT VALID and INCLUDE have the last field, so that other constraints keep their shorter form."""
     packed = fields_to_wire(constraint)
     is_long = constraint.include if isinstance(constraint, UniqueKey) else not constraint.is_valid
     return packed if is_long else packed[:-1]
 
 
-def _constraints_from_wire(kind: type[UniqueKey | Check | ForeignKey], packed: Any) -> tuple[Any, ...]:
+def _constraints_from_wire(kind: type[UniqueKey | ForeignKey], packed: Any) -> tuple[Any, ...]:
     last = () if kind is UniqueKey else True
     return tuple(from_wire(kind, one if len(one) == len(kind.__match_args__) else [*one, last]) for one in packed)
 

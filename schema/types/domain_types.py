@@ -1,12 +1,15 @@
 """`Domain`, a named base type with a default and constraints (PostgreSQL's manual, section 8.18)."""
 
 from functools import partial
-from typing import NamedTuple
+from typing import Any, Final, NamedTuple, Self
 
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import SqlType, array_of
+
+SESSION_ZONE: Final = "session zone"
+"""Ends the stored form of a check with `uses_session_zone`, which needs feature level 5."""
 
 
 class DomainCheck(NamedTuple):
@@ -15,6 +18,19 @@ class DomainCheck(NamedTuple):
     name: str
     expression: str
     is_valid: bool = True
+    uses_session_zone: bool = False
+
+    def to_wire(self) -> list[Any]:
+        """The stored form."""
+        return [*self[:3], *[SESSION_ZONE] * self.uses_session_zone]
+
+    @classmethod
+    def from_wire(cls, packed: Any) -> Self:
+        """The inverse of `to_wire`. Malformed data raises ValueError."""
+        match packed:
+            case [str(name), str(text), is_valid, *zone] if zone in ([], [SESSION_ZONE]):
+                return cls(name, text, bool(is_valid), bool(zone))
+        raise ValueError("malformed check constraint")
 
 
 @lazy_dataclass(frozen=True, kw_only=True)

@@ -103,7 +103,7 @@ def structure_to_wire(t: SqlType) -> Any:
     if t.element is not None:
         return ["array", structure_to_wire(t.element)]
     if isinstance(t, Domain):
-        rules = t.not_null, t.default, list(map(list, t.checks))
+        rules = t.not_null, t.default, [one.to_wire() for one in t.checks]
         return ["domain", t.name, structure_to_wire(t.declared_base), *rules, *filter(None, [t.collation])]
     if isinstance(t, Composite):
         member = column_type_to_wire if t.source == "table" else structure_to_wire
@@ -126,7 +126,7 @@ def structure_from_wire(packed: Any) -> SqlType:
         case ["array", element]:
             return array_of(structure_from_wire(element))
         case ["domain", str(name), base, bool(not_null), str() | None as default, checks, *collation]:
-            listed = tuple(DomainCheck(str(called), str(text), bool(is_valid)) for called, text, is_valid in checks)
+            listed = tuple(map(DomainCheck.from_wire, checks))
             base, parent = base_and_domain(structure_from_wire(base))
             domain = Domain(name, base=base, parent=parent, not_null=not_null, default=default, checks=listed)
             return replace(domain, collation=str(collation[0])) if collation else domain

@@ -14,7 +14,7 @@ from exdbsql.schema.model.table_rules import without_includes
 from exdbsql.schema.model.wire import index_to_wire, table_to_wire, type_to_wire
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.persistent_map import persistent
-from exdbsql.schema.types.domain_types import Domain, base_and_domain
+from exdbsql.schema.types.domain_types import SESSION_ZONE, Domain, base_and_domain
 from exdbsql.schema.types.nested_types import is_plain_domain
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import CHAR, TEXT, SqlType, array_of
@@ -24,6 +24,7 @@ from exdbsql.schema.types.type_names import unreserved_folder
 def dictionary_for_client(dictionary: Dictionary) -> dict[str, Any]:
     """The wire form for any client. What a client of level 2 cannot read goes under a key that it ignores."""
     packed, newer = _for_level_1(dictionary), {}
+    packed |= {key: _without_zones(part) for key, part in packed.items() if key.endswith(("types", "tables"))}
     forms = set(value_forms((*dictionary.types.values(), *dictionary.tables.values(), *dictionary.indexes.values())))
     if forms:
         newer = {key: packed.pop(key) for key in list(packed) if key.startswith("declared_")}
@@ -37,6 +38,16 @@ def dictionary_for_client(dictionary: Dictionary) -> dict[str, Any]:
     is_newest = forms & {"Column.is_virtual", "UniqueKey.include", "type point", "type box"}
     key = "newest" if is_newest else "newer"  # Level 3 reads "newer".
     return {**packed, key: newer} if newer else packed
+
+
+def _without_zones(packed: Any) -> Any:
+    """Tables or types without the marks of their checks, at any depth. A client evaluates no check."""
+    match packed:
+        case [str(), str(), bool(), mark] if mark == SESSION_ZONE:
+            return packed[:-1]
+        case list():
+            return list(map(_without_zones, packed))
+    return packed
 
 
 def _for_level_1(dictionary: Dictionary) -> dict[str, Any]:

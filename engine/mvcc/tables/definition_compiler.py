@@ -58,8 +58,8 @@ class DefinitionCompiler:
     """The compiler functions that storage calls. Each is documented under the same name in `exdbsql.engine.query`."""
 
     row_functions: Callable[[Table, Catalog], RowFunctions]
-    accepted_function: Callable[[Table, Catalog], Callable[..., Row]]
-    condition_function: Callable[[str, Catalog, Table], Callable[..., bool]]
+    accepted_function: Callable[..., Callable[..., Row]]
+    condition_function: Callable[..., Callable[..., bool]]
     default_function: Callable[[Table, Catalog, int], Callable[[Any], Any]]
     change_function: Callable[..., Callable[..., Row]]
     index_function: Callable[[Table, IndexDef, Dictionary], IndexFunction]

@@ -24,7 +24,7 @@ from exdbsql.schema.errors import Error, ProgrammingError, invalid_table
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded_column
-from exdbsql.schema.model.table import IndexDef, Table, View
+from exdbsql.schema.model.table import Check, IndexDef, Table, View
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.sqlstate import DUPLICATE_COLUMN, INVALID_TABLE_DEFINITION, UNDEFINED_COLUMN
 from exdbsql.schema.syntax import nodes as syntax
@@ -133,11 +133,11 @@ def generated_columns(table: Table, dictionary: Dictionary, rel: int) -> tuple[t
     return tuple((at, bound_generated(dictionary, table, at, rel)) for at in generated)
 
 
-def bound_check(dictionary: Dictionary, table: Table, text: str, rel: int = ROW_REL) -> Expr:
+def bound_check(dictionary: Dictionary, table: Table, check: Check, rel: int = ROW_REL) -> Expr:
     """The condition of a CHECK over a row of `table`."""
-    context, node, value = stored_expression(text, dictionary, table, rel, "CHECK")
-    if not any(isinstance(part, Clock) for part in walk(value)):  # every node may evaluate it again
-        value = evaluated_in_utc(without_clock(value))
+    context, node, value = stored_expression(check.expression, dictionary, table, rel, "CHECK")
+    if not any(isinstance(part, Clock) for part in walk(value)):
+        value = without_clock(value) if check.uses_session_zone else evaluated_in_utc(without_clock(value))
     return operators.boolean(context, node, value, "CHECK")
 
 

@@ -28,7 +28,7 @@ def _checked(dictionary: Dictionary, domain: Domain, value: Expr) -> Expr:
         value.type, True, "cast", "{0}", (value,), strict=False
     )  # nullable, like the column that it replaces
     for check in table.checks:
-        condition = dictionary.binder.bound_check(dictionary, table, check.expression)
+        condition = dictionary.binder.bound_check(dictionary, table, check)
         args += [
             Const(TEXT, False, check.name),
             rewrite(condition, lambda e: operand if isinstance(e, Column) else None),

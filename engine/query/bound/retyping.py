@@ -3,8 +3,8 @@
 As in PostgreSQL, its constants keep their types, and its implicit casts become explicit. Its operators and functions are
 then chosen again. Releases read the old text under the new type, so that is done if the result would be invalid.
 
-Checks and indexes run in UTC. If a column gains or loses its time zone, the constants that it is compared with therefore
-convert now, in the author's zone, like the rows.
+Indexes and some checks run in UTC. If a column gains or loses its time zone, the constants that it is compared with
+therefore convert now, in the author's zone, like the rows.
 """
 
 from contextlib import suppress

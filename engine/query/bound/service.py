@@ -16,6 +16,7 @@ from exdbsql.engine.query.bound.printer import printed_text
 from exdbsql.engine.query.bound.retyping import retyped_text
 from exdbsql.engine.query.definitions.expression_checks import check_row_filter
 from exdbsql.engine.query.definitions.partition_keys import check_partition_key, partition_key_types
+from exdbsql.engine.query.definitions.time_zones import reads_zone
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.extensions.manifests import Manifest
@@ -56,6 +57,7 @@ BINDER: Final[Binder[Dictionary]] = Binder(
     row_type=row_type_of,
     view_row_type=view_row_type,
     bound_check=bound_check,
+    reads_zone=reads_zone,
     catalog_source=BoundSource,
     column_names=column_names,
     qualified_statement=qualified_statement,

@@ -29,14 +29,22 @@ def row_checks(
         if (column.not_null or at in table.key_positions) and (not nullable or nullable[at] or at in generated):
             lines += [f"if row[{at}] is None:", f"    null_violation({name}, {module.constant(column.name)})"]
     validated = {check.name for check in table.checks if check.is_valid}
+    settled = set() if assigned is None else _zoned_domain_checks(module, table)
     for constraint, check in row.checks:
-        read = (part.index for part in walk(check) if isinstance(part, Column))
-        if assigned is None or constraint not in validated or not (is_harmless(check) and assigned.isdisjoint(read)):
+        read = {part.index for part in walk(check) if isinstance(part, Column)}
+        is_unchanged = assigned is not None and assigned.isdisjoint(read) and read.isdisjoint(generated)
+        if not (is_unchanged and (constraint in settled or (constraint in validated and is_harmless(check)))):
             lines += [
                 f"if {compiler.false(check)}:",
                 f"    check_violation({name}, {module.constant(constraint)}, row)",
             ]
     return lines
+
+
+def _zoned_domain_checks(module: Module, table: Table) -> set[str]:
+    """The names of the checks that test a value only in the time zone of the session that assigns it."""
+    declared = module.database.dictionary.tables.get(table.name, table).checks
+    return {one.name for one in table.checks if one.uses_session_zone} - {one.name for one in declared}
 
 
 def generated_columns(streams: StreamCompiler, row: CheckedRow) -> list[str]:

@@ -123,7 +123,7 @@ def _check_table(table: Table, checked: Table | None, dictionary: Dictionary) ->
     for check in table.checks:
         if check.expression not in known:
             with _placed(check.expression):
-                bound_check(dictionary, table, check.expression)
+                bound_check(dictionary, table, check)
 
 
 def _require_built_in(value: Expr) -> None:
@@ -211,7 +211,7 @@ def check_row_filter(dictionary: Dictionary, table: Table, text: str) -> None:
 
 def check_is_volatile(dictionary: Dictionary, table: Table, check: Check) -> bool:
     """Whether a row that a CHECK has let in may break it later, or on another node."""
-    return needs_transaction(bound_check(dictionary, table, check.expression))
+    return needs_transaction(bound_check(dictionary, table, check))
 
 
 def change_is_volatile(dictionary: Dictionary, table: Table, using: str) -> bool:

@@ -29,7 +29,7 @@ from exdbsql.engine.query.ir.statements import CheckedRow
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.domains import expanded
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.table import Check, Table
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.session_zone import in_utc
 
@@ -44,13 +44,14 @@ def row_functions(table: Table, catalog: Catalog) -> RowFunctions:
     return RowFunctions(accepted_function(table, catalog), _defaults(table, catalog), uses_session)
 
 
-def accepted_function(table: Table, catalog: Catalog) -> Callable[..., Row]:
-    """`RowFunctions.accepted` alone."""
+def accepted_function(table: Table, catalog: Catalog, only: Sequence[Check] | None = None) -> Callable[..., Row]:
+    """`RowFunctions.accepted` alone. `only` chooses among the checks of the expanded table."""
     table = expanded(table)
     module = Module(catalog)
     rows = RowsCompiler(module)
     frame = Frame(module, module.root.lines, {ROW_REL: "row"})
-    checks = tuple((check.name, bound_check(catalog.dictionary, table, check.expression)) for check in table.checks)
+    chosen = table.checks if only is None else only
+    checks = tuple((check.name, bound_check(catalog.dictionary, table, check)) for check in chosen)
     checked = CheckedRow(table, ROW_REL, checks, generated_columns(table, catalog.dictionary, ROW_REL))
     frame.lines += row_checks(rows.streams, checked)
     return compile_function(module, _OF_ROW, "row")
@@ -68,10 +69,12 @@ def default_function(table: Table, catalog: Catalog, position: int) -> Callable[
     return compile_function(module, ["txn"], compiler.value(bound_default(catalog.dictionary, table, position)))
 
 
-def condition_function(text: str, catalog: Catalog, table: Table) -> Callable[[Row], bool]:
+def condition_function(
+    text: str, catalog: Catalog, table: Table, *, uses_session_zone: bool = False
+) -> Callable[[Row], bool]:
     """A function that says whether a condition is true for a row of `table`."""
     module, compiler = expression_compiler(catalog, {ROW_REL: "row"})
-    condition = bound_check(catalog.dictionary, table, text)
+    condition = bound_check(catalog.dictionary, table, Check("", text, uses_session_zone=uses_session_zone))
     return compile_function(module, _OF_ROW, compiler.true(condition))
 
 

@@ -1,14 +1,21 @@
 """Finds the calls whose result may depend on TimeZone or an output format, and evaluates them with the defaults."""
 
 from dataclasses import replace
+from typing import Final
 
-from exdbsql.engine.query.ir.expressions import Call, Expr
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.ir.plan import rewrite, walk
 from exdbsql.schema.types.sql_types import TIMESTAMPTZ
 from exdbsql.schema.values.session_zone import in_utc
 
+ZONED_TEST: Final = "zoned_test"
+"""The name of a call whose compiled condition reads the zone, whatever the types of its arguments."""
+_CARRYING: Final = ("row", "domain", "field", "subscript", "cardinality", "array_length", "num_nulls", "num_nonnulls")
+
 
 def _reads_zone(call: Call) -> bool:
+    if call.name == ZONED_TEST:
+        return True
     if call.name in ("timezone", "date_bin", "isfinite", "greatest", "least", "nullif") or call.template == "{0}":
         return False
     if call.template.startswith(("moment_difference(", "trunc_in_zone(")):
@@ -39,6 +46,22 @@ def reads_style(call: Call) -> bool:
 def depends_on_zone(value: Expr) -> bool:
     """Whether the expression may give another result in another time zone."""
     return any(isinstance(part, Call) and _reads_zone(part) for part in walk(value))
+
+
+def converts_zone(value: Expr) -> bool:
+    """Like `depends_on_zone`, without the calls that only compare or carry a timestamptz, or print an interval."""
+    return any(isinstance(part, Call) and _converts_zone(part) for part in walk(value))
+
+
+def _converts_zone(call: Call) -> bool:
+    if call.routine is not None or call.name == ZONED_TEST:
+        return _reads_zone(call)
+    match call:
+        case Call(name="to_timestamp", args=(_,)) | Call(name="extract" | "date_part", args=(Const(value="epoch"), _)):
+            return False
+    names = {(t.subtype or t).name for part in (call, *call.args) if part.type for t in part.type.scalar_types}
+    only_carries = call.name in _CARRYING or names <= {TIMESTAMPTZ.name, "boolean"}
+    return TIMESTAMPTZ.name in names and not only_carries and _reads_zone(call)
 
 
 def evaluated_in_utc(value: Expr) -> Expr:

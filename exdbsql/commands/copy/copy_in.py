@@ -398,13 +398,16 @@ def _condition(
     """WHERE as a function of a row as it was read."""
     if not copy.where:
         return None
+    from exdbsql.engine.query.bound.literals import with_iso_dates
     from exdbsql.engine.query.definitions.row_functions import condition_function
     from exdbsql.schema.model.expressions import check_expression
+    from exdbsql.schema.model.stored_texts import StoredText
 
     names = [column.name for column in columns]
     text = check_expression(copy.where, table.name, table.column_names)
+    text = with_iso_dates(StoredText(text, "check", table), session.dictionary)
     try:
-        return condition_function(text, session.catalog, _input_table(table, columns))
+        return condition_function(text, session.catalog, _input_table(table, columns), uses_session_zone=True)
     except ProgrammingError as error:
         if error.sqlstate == states.UNDEFINED_COLUMN:
             raise NotSupportedError(

@@ -11,6 +11,7 @@ from exdbsql.commands.definitions.large_objects import follow_ddl
 from exdbsql.commands.definitions.partition_bounds import with_constant_bound
 from exdbsql.commands.definitions.routine_ddl import check_code, with_session_settings
 from exdbsql.commands.planning.statement_cache import DdlText
+from exdbsql.engine.ddl.definition_changes import only_renames
 from exdbsql.engine.ddl.padded_columns import trimming_steps
 from exdbsql.engine.ddl.table_locks import (
     implied_locks,
@@ -22,6 +23,7 @@ from exdbsql.engine.ddl.table_locks import (
 )
 from exdbsql.engine.ddl.temporary import for_temporary, split_by_sort
 from exdbsql.engine.ddl.transactional import with_history
+from exdbsql.engine.query.definitions.time_zones import utc_warnings
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.changes.skipped_clauses import without_skipped_clauses
@@ -30,11 +32,16 @@ from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
     AlterDatabase,
+    AlterDomain,
     AlterPolicy,
     AlterPublication,
     AlterTable,
     CreateDatabase,
+    CreateDomain,
+    CreateIndex,
+    CreatePartition,
     CreatePolicy,
+    CreateTable,
     CreateTableLike,
     DdlStatement,
     DropDatabase,
@@ -43,10 +50,33 @@ from exdbsql.schema.model.ddl_statements import (
 )
 from exdbsql.schema.model.published import published_as
 from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
 def execute_ddl(session: CommandSession, ddl: DdlText) -> None:
     """Run a DDL statement. In autocommit it is a transaction like any other."""
+    before = session.dictionary
+    _execute_any(session, ddl)
+    if (owner := _owner_of_expressions(ddl.statement)) and not in_startup_schema():
+        for warning in utc_warnings(before, session.dictionary, owner):
+            session.notice(f"WARNING: {warning}")
+
+
+def _owner_of_expressions(statement: DdlStatement) -> str | None:
+    """The table or domain that may get a check, a generated column or an index."""
+    match statement:
+        case CreateTable(table) | CreatePartition(table):
+            return table.name
+        case AlterTable(name) if not only_renames(statement):
+            return name
+        case CreateIndex(index):
+            return index.table
+        case CreateDomain(domain) | AlterDomain(_, domain):
+            return domain.name
+    return None
+
+
+def _execute_any(session: CommandSession, ddl: DdlText) -> None:
     if isinstance(ddl.statement, SetSchema) and is_temporary_name(ddl.statement.name):
         raise NotSupportedError("cannot move objects into or out of temporary schemas")
     if isinstance(ddl.statement, CreateTableLike):

@@ -23,7 +23,7 @@ from exdbsql.schema.errors import NotSupportedError, OperationalError, Programmi
 from exdbsql.schema.model.expressions import check_expression
 from exdbsql.schema.model.row_security import require_unrestricted
 from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.table import Check, Table
 from exdbsql.schema.threads.preemption import blocking
 from exdbsql.schema.types import codec
 from exdbsql.session.owner import SessionOwner
@@ -137,7 +137,7 @@ class SegmentFunctions:
         """Every node must decide alike on a row, so the condition has the limits of a CHECK constraint."""
         engine = self._database.engine
         text = check_expression(condition, table.name, table.column_names, "the condition")
-        if is_volatile(bound_check(engine.dictionary, table, text)):
+        if is_volatile(bound_check(engine.dictionary, table, Check("", text))):
             raise NotSupportedError("a volatile function in the condition is not supported")
         return condition_function(text, engine, table)
 

@@ -100,9 +100,8 @@ def _constraint_copy(parent: Table, partition: Table, name: str) -> str | None:
 def _additions(old: Table, new: Table, partition: Table) -> Iterator[AlterAction]:
     """New columns, checks and NOT NULL constraints. A partition's equal check of the same name becomes the copy."""
     checks = [replace(one, name=sibling_name(partition.name, one.name)) for one in new.checks if one not in old.checks]
-    added = tuple(
-        actions.AddConstraint(one) for one in checks if {one, replace(one, is_valid=True)}.isdisjoint(partition.checks)
-    )
+    own = {(one.name, one.expression, is_valid) for one in partition.checks for is_valid in (one.is_valid, False)}
+    added = tuple(actions.AddConstraint(one) for one in checks if (one.name, one.expression, one.is_valid) not in own)
     if len(new.columns) > len(old.columns):
         yield actions.AddColumn(new.columns[-1], added)
         return

@@ -40,7 +40,8 @@ def create_partition(steps: Steps, statement: CreatePartition) -> None:
     )
     steps.run(CreateTable(with_constraint_names(table), role=statement.role))
     for action in statement.actions:
-        if not (isinstance(action, AddConstraint) and action.constraint in steps.table(table.name).checks):
+        checks = [replace(one, uses_session_zone=False) for one in steps.table(table.name).checks]
+        if not (isinstance(action, AddConstraint) and action.constraint in checks):
             steps.alter(table.name, action, role=statement.role)
     attach(steps, parent, table.name, statement.bound)
 

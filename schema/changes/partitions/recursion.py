@@ -21,7 +21,7 @@ from exdbsql.schema.structures.copies import replace
 def steps_of(dictionary: Dictionary, statement: ddl.DdlStatement) -> Steps:
     """Apply a statement that names a table or an index of a partition tree."""
     authorize_ddl(dictionary, statement)
-    steps = Steps(dictionary, keeps_history=statement.keeps_history)
+    steps = Steps(dictionary, statement)
     match statement:
         case ddl.CreatePartition():
             create_partition(steps, statement)

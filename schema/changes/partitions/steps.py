@@ -14,8 +14,8 @@ from exdbsql.schema.structures.copies import replace
 class Steps:
     """Applies steps to `dictionary`. `taken` has each step that changed it, with its result. All share one version."""
 
-    def __init__(self, dictionary: Dictionary, *, keeps_history: bool) -> None:
-        self.dictionary, self._keeps_history = dictionary, keeps_history
+    def __init__(self, dictionary: Dictionary, whole: DdlStatement) -> None:
+        self.dictionary, self._whole = dictionary, whole
         self.taken: list[tuple[DdlStatement, Dictionary]] = []
         self._version = dictionary.version + 1
 
@@ -29,7 +29,8 @@ class Steps:
 
     def run(self, statement: DdlStatement) -> None:
         """Apply a statement to the objects that it names, and to no partition of them."""
-        step = replace(statement, is_step=True, keeps_history=self._keeps_history)
+        marks = self._whole.marks_checks and isinstance(statement, AlterTable)  # A new partition inherits the marks.
+        step = replace(statement, is_step=True, keeps_history=self._whole.keeps_history, marks_checks=marks)
         self.record(self.dictionary.with_ddl(step), step)
 
     def alter(self, name: str, *actions: AlterAction, role: str = SUPERUSER) -> None:

@@ -21,9 +21,9 @@ def con():
         yield connection
 
 
-def test_generated_columns_and_checks_use_utc(con):
+def test_generated_columns_use_utc_unlike_checks(con):
     con.execute(
-        "CREATE TABLE t (at timestamptz CHECK (extract(hour FROM at) = 20), day date GENERATED ALWAYS AS (at) STORED, "
+        "CREATE TABLE t (at timestamptz CHECK (extract(hour FROM at) = 5), day date GENERATED ALWAYS AS (at) STORED, "
         "since text GENERATED ALWAYS AS ((at - '2025-03-04')::text) STORED, first timestamptz DEFAULT '2025-03-04 20:00')"
     )
     con.execute(TOKYO)

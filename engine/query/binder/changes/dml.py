@@ -321,9 +321,9 @@ def _merge_events(node: syntax.Change) -> list[str]:
 
 def _checked_row(context: StatementContext, table: Table) -> CheckedRow:
     table, rel = expanded(table), context.new_rel()
-    checks = [(c.name, bound_check(context.dictionary, table, c.expression, rel)) for c in table.checks]
+    checks = [(c.name, bound_check(context.dictionary, table, c, rel)) for c in table.checks]
     known = {check.expression for check in table.checks}
     for partition in subtree_of(context.dictionary, table)[1:]:
         own = (check for check in partition.checks if check.expression not in known)
-        checks += [(c.name, bound_check(context.dictionary, partition, c.expression, context.new_rel())) for c in own]
+        checks += [(c.name, bound_check(context.dictionary, partition, c, context.new_rel())) for c in own]
     return CheckedRow(table, rel, tuple(checks), generated_columns(table, context.dictionary, rel))

@@ -9,11 +9,12 @@ from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
+from exdbsql.engine.query.ir.zone_dependence import ZONED_TEST
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.domains import ELEMENT_CHECK, FIELD_CHECK, as_table
+from exdbsql.schema.model.domains import ELEMENT_CHECK, FIELD_CHECK, as_table, has_zoned_domains
 from exdbsql.schema.model.table import Check, Table, TableKind
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.threads.preemption import yielding
@@ -33,7 +34,8 @@ def checked(dictionary: Dictionary, value: Expr) -> Expr:
     if test is None:
         return value
     template = "check_fields({0}, txn)" if uses_session else "check_fields({0})"
-    return Call(value.type, value.nullable, "domain", template, (value,), names=(("check_fields", test),))
+    name = ZONED_TEST if has_zoned_domains(value.known_type) else "domain"
+    return Call(value.type, value.nullable, name, template, (value,), names=(("check_fields", test),))
 
 
 def value_test(
@@ -97,10 +99,13 @@ def _element_check(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     assert source is not None
     column = replace(source.columns[array.index], type=array.known_type.element, domain=None)
     table, condition = Table(0, source.name, TableKind.LOCAL, (column,)), context.text[len(head) + 1 : -1]
-    fails = compiler().condition_function(f"NOT ({condition})", Definitions(context.dictionary, {}), table)
+    catalog = Definitions(context.dictionary, {})
+    reads_zone = context.dictionary.binder.reads_zone(context.dictionary, table, condition)
+    fails = compiler().condition_function(f"NOT ({condition})", catalog, table, uses_session_zone=reads_zone)
     uses_session = compiler().check_is_volatile(context.dictionary, table, Check("", condition))
     template = "check_elements({0}, txn)" if uses_session else "check_elements({0})"
-    return Call(BOOLEAN, True, "domain", template, (array,), names=(("check_elements", partial(_all_pass, fails)),))
+    name = ZONED_TEST if reads_zone else "domain"  # The enclosing check chooses the zone.
+    return Call(BOOLEAN, True, name, template, (array,), names=(("check_elements", partial(_all_pass, fails)),))
 
 
 def _all_pass(fails: Callable[..., bool], array: Array, transaction: object = None) -> bool:

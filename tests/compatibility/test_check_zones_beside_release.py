@@ -1,0 +1,59 @@
+"""Only the checks that are created at feature level 5 use the session's time zone."""
+
+from contextlib import suppress
+
+import pytest
+import released
+from sql_scripts import run_script
+
+import exdbsql
+
+pytestmark = pytest.mark.slow
+COLUMNS = "(at timestamptz, day date, CHECK (day = at::date))"
+SCHEMA = f"""
+CREATE TABLE first {COLUMNS};
+CREATE DOMAIN moment AS timestamptz CHECK (VALUE::date > '2000-01-01');
+CREATE LOCAL TABLE own (at moment, day date, CHECK (day = at::date));
+"""
+READ = "con = exdbsql.connect(sys.argv[1]); print(sorted(con.session.dictionary().tables))"
+
+
+def zone_of(con, table):
+    """The zone in which a table's check computes for a session in Tokyo."""
+    con.execute("SET TIME ZONE 'Asia/Tokyo'")
+    for zone, day in {"UTC": "2024-05-01", "session": "2024-05-02"}.items():
+        with suppress(exdbsql.IntegrityError):
+            con.execute(f"INSERT INTO {table} VALUES ('2024-05-02 00:30', '{day}')")
+            return zone
+    return None
+
+
+def test_checks_from_before_level_5_keep_utc(tmp_path):
+    with released.running(tmp_path, SCHEMA, is_disk=True, upgraded={0, 1}, commit=released.LEVEL_4_COMMIT) as cluster:
+        with cluster.connect_consistent(0) as con, cluster.connect_consistent(2) as former:
+            con.execute(f"CREATE TABLE mixed {COLUMNS} PARTITION BY LIST (day)")
+            assert "computes in UTC" in con.take_notices()[0]
+            con.execute("CREATE TABLE part PARTITION OF mixed DEFAULT")
+            assert {zone_of(one, table) for one in (con, former) for table in ("first", "own", "mixed")} == {"UTC"}
+        cluster.upgrade(2)
+        with cluster.connect_consistent(0) as con, cluster.connect_consistent(2) as other:
+            con.execute("ALTER CLUSTER UPGRADE")
+            run_script(con, f"CREATE TABLE later {COLUMNS}; ALTER TABLE first ADD n int CHECK (n > 0)")
+            run_script(con, "DROP TABLE part; CREATE TABLE part PARTITION OF mixed DEFAULT")
+            assert [zone_of(other, one) for one in ("first", "own", "mixed", "later")] == [*["UTC"] * 3, "session"]
+            con.execute("ALTER TABLE first DROP CONSTRAINT first_check, ADD CHECK (day = at::date) NOT VALID")
+            assert zone_of(other, "first") == "session"
+
+
+def test_the_startup_schema_of_a_new_cluster_uses_the_zone(tmp_path):
+    with released.running(tmp_path, SCHEMA, is_disk=True, upgraded=range(3), commit=released.LEVEL_4_COMMIT) as cluster:
+        for count in (3, 6):
+            for node in range(3):
+                with cluster.connect_consistent(node) as con:
+                    assert [zone_of(con, "first"), zone_of(con, "own")] == ["session"] * 2
+            with cluster.connect_consistent(0) as con:
+                assert con.execute("SELECT count(*) FROM first").fetchone() == (count,)
+            if count == 3:
+                cluster.upgrade_together()
+        tables = released.run(READ, f"exdb://{cluster.address(0)}", commit=released.LEVEL_4_COMMIT)
+        assert tables.strip() == "['first', 'own']"
