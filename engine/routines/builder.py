@@ -3,10 +3,12 @@
 Each variable is a local. One with a declared row type holds the tuple of its fields, a ``record`` holds a `Record`, and
 an array whose elements are assigned may hold a `Buffer`. An expression becomes part of the function if its types are
 known and it depends on no definition. Any other is prepared when it is first reached (`embedded`).
+
+Code that depends on the fields of a row type has an alternative for the time after DDL on it (`altered_rows`).
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import field, replace
 from functools import partial
 from typing import Any, NamedTuple
@@ -15,12 +17,14 @@ from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.functions.conversions import shape_of
+from exdbsql.engine.query.functions.enum_versions import row_types_in
 from exdbsql.engine.query.ir.expressions import Call, Expr, Param
 from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.query.parser.nesting import deeply
-from exdbsql.engine.routines import parts
+from exdbsql.engine.routines import altered_rows, parts
+from exdbsql.engine.routines.altered_rows import CURRENT, Retyped
 from exdbsql.engine.routines.casts import INPUTS, Casts, declared_fields, function_of, input_at
-from exdbsql.engine.routines.embedded import Expression, ExpressionCode
+from exdbsql.engine.routines.embedded import Embedded, Expression, ExpressionCode
 from exdbsql.engine.routines.errors import fail
 from exdbsql.engine.routines.inputs import (
     Environment,
@@ -79,6 +83,7 @@ class Builder:
         defers: whether even the expressions that could be inlined wait until they are reached.
         makers: what makes each site.
         variables: those that have a local.
+        fixed: the variables whose row type cannot change during a call.
     """
 
     def __init__(self, environment: Environment, names: Names, facts: Facts, defers: bool) -> None:
@@ -87,6 +92,7 @@ class Builder:
         self.host, self.sites = self.module.name("host"), self.module.name("sites")
         self.makers: list[Callable[[Sites], Any]] = []
         self.variables: set[Variable] = set()
+        self.fixed: Sequence[Variable] = ()
         self.lines: list[str] = []
         self.contexts: list[str] = []
         self.context = ""
@@ -143,6 +149,73 @@ class Builder:
         name, failure = self.module.temporary(), self.failure(sqlstate.NULL_VALUE_NOT_ALLOWED, message)
         return f"({failure} if ({name} := {value.source}) is None else {name})"
 
+    # changes of row types
+
+    def follows(self, subject: Variable | SqlType) -> bool:
+        """Whether DDL during a call can change a row type within a variable or a type."""
+        if self.environment.counts_steps or subject in self.fixed:
+            return False
+        return self.environment.casts.follow(subject.declared if isinstance(subject, Variable) else subject)
+
+    def present_casts(self) -> str:
+        """The source of the `Casts` for the session's definitions."""
+        return f"{self.constant(self.environment.casts)}.at({self.host}.dictionary)"
+
+    def is_current(self) -> str:
+        """Source that tests whether all row types are still those of the compilation."""
+        return f"({CURRENT} := {CURRENT} and {self.present_casts()} is {self.constant(self.environment.casts)})"
+
+    def guard(self, references: Sequence[Reference]) -> str | None:
+        """The condition under which variables and fields have their compiled types. None if they always do."""
+        followed = [(one.variable.type, one.position) for one in references if self.follows(one.variable)]
+        if any(at is None or row_types_in(declared_fields(kind)[at]) for kind, at in followed):
+            return self.is_current()
+        return CURRENT if followed else None
+
+    def target_guard(self, target: Reference) -> str | None:
+        """Like `guard`, for an assignment. A variable that is NULL gets the present fields."""
+        guard = self.guard([target])
+        return (
+            f"({self.is_current()} if {self.local(target.variable)} is None else {guard})"
+            if guard == CURRENT
+            else guard
+        )
+
+    @contextmanager
+    def guarded(self, guard: str | None, otherwise: Callable[[], None]) -> Iterator[None]:
+        """Put the lines that are added meanwhile under a guard. `otherwise` generates their alternative."""
+        with self.block(f"if {guard}") if guard else nullcontext():
+            yield
+        if guard:
+            with self.block("else"):
+                otherwise()
+
+    def retyped(self, sql: Sql, prepare: Callable[[Sites, Sql], Embedded]) -> str:
+        """Source that runs embedded SQL if its `guard` fails."""
+        inputs = tuple_of([self.read(Reference(one)).source for one in sql.variables])
+        return f"{self.site(Retyped, sql=sql, prepare=prepare)}.run(txn, {inputs})"
+
+    def retyped_value(self, sql: Sql, declared: SqlType | None = None) -> str:
+        """Like `retyped`, for an expression."""
+        return self.retyped(sql, partial(altered_rows.expression, declared))
+
+    def value_for(self, variable: Variable, sql: Sql, declared: SqlType | None = None) -> Code:
+        """The value of an expression for a variable, or for its element of the type `declared`."""
+        declared = declared or variable.declared
+        if not (self.follows(variable) and self.follows(declared)):
+            return self.value(sql, declared)
+        if not self.is_inlined(sql, declared):
+            return self.from_typed(variable, self.value(sql, None).source, declared)
+        late = self.from_typed(variable, self.retyped_value(sql), declared)
+        return Code(f"({self.compiled(sql, declared).source} if {self.is_current()} else {late.source})")
+
+    def from_typed(self, variable: Variable, typed: str, declared: SqlType | None = None) -> Code:
+        """Like `value_for`, for a `Typed` value."""
+        casts, arguments = self.environment.casts, ("txn", typed, self.constant(declared or variable.declared))
+        if self.follows(variable):
+            return Code(self.call(casts.present_value, self.host, *arguments))
+        return Code(self.call(casts.value, *arguments))
+
     # variables
 
     def local(self, variable: Variable) -> str:
@@ -189,30 +262,64 @@ class Builder:
             return held
         at = reference.position
         source = self.call(Record, name, self.constant(shape_of(variable.type))) if at is None else f"{name}[{at}]"
+        if at is None and self.follows(variable):
+            return Code(f"({source} if type({name}) is tuple else {name})", nullable)
         return Code(f"(None if {name} is None else {source})" if nullable else source, nullable or at is not None)
 
     def type_of(self, target: Reference) -> SqlType | None:
         """The type that `store` needs for a target. None asks for a `Typed` value."""
-        variable = target.variable
         if target.field is None:
-            return variable.declared
-        at = target.position
+            return target.variable.declared
+        return None if self.follows(target.variable) else self.field_type(target)
+
+    def field_type(self, target: Reference) -> SqlType | None:
+        """The type that `store_field` needs, or None if that cannot assign the field."""
+        variable, at = target.variable, target.position
         return None if at is None or variable.declared is not variable.type else declared_fields(variable.type)[at]
 
     def store(self, target: Reference, value: Code) -> None:
         """Assign a value of the type that `type_of` gives."""
-        variable, count = target.variable, len(target.variable.type.attributes or ())
+        variable, guard = target.variable, self.target_guard(target)
+        if guard:
+            value = value._replace(source=self.kept(value.source))
         if target.field is None:
-            self.hold(variable, value if variable.type.attributes is None else self.fields(value))
-        elif self.type_of(target) is None:
+            new = value if variable.type.attributes is None else self.fields(value)
+            self.hold(variable, new._replace(source=f"({new.source} if {guard} else {value.source})") if guard else new)
+        elif (kind := self.field_type(target)) is None:
             self.store_part(variable, value.source, [self.constant(target.field)])
         else:
-            (name, nullable, _), fields = self.held(variable), self.module.temporary()
-            self.add(
-                f"{fields} = [None] * {count} if {name} is None else [*{name}]" if nullable else f"{fields} = [*{name}]"
-            )
-            self.add(f"{fields}[{target.position}] = {value.source}")
-            self.hold(variable, Code(f"tuple({fields})", False))
+            with self.guarded(guard, partial(self.store_part, variable, value.source, [self.constant(target.field)])):
+                self.store_field(target, self.untyped(value.source, kind) if guard else value.source)
+
+    def assign(self, variable: Variable, sql: Sql) -> None:
+        """``variable := expression``."""
+        self.store(Reference(variable), self.value_for(variable, sql))
+
+    def assign_field(self, target: Reference, sql: Sql) -> None:
+        """``variable.field := expression``."""
+        if (kind := self.field_type(target)) is None or not self.is_inlined(sql, kind):
+            self.store(target, self.value(sql, self.type_of(target)))
+            return
+        path = [self.constant(target.field)]
+        with self.guarded(
+            self.target_guard(target), lambda: self.store_part(target.variable, self.retyped_value(sql), path)
+        ):
+            self.store_field(target, self.value(sql, kind).source)
+
+    def untyped(self, typed: str, declared: SqlType) -> str:
+        """Source that converts the `Typed` value of a local."""
+        casts, kind = self.environment.casts, self.constant(declared)
+        return f"({typed}[0] if {typed}[1] is {kind} else {self.call(casts.value, 'txn', typed, kind)})"
+
+    def store_field(self, target: Reference, value: str) -> None:
+        """Assign to a field at its compiled position."""
+        variable, count = target.variable, len(target.variable.type.attributes or ())
+        (name, nullable, _), fields = self.held(variable), self.module.temporary()
+        self.add(
+            f"{fields} = [None] * {count} if {name} is None else [*{name}]" if nullable else f"{fields} = [*{name}]"
+        )
+        self.add(f"{fields}[{target.position}] = {value}")
+        self.hold(variable, Code(f"tuple({fields})", False))
 
     def fields(self, record: Code) -> Code:
         """The tuple of a row value."""
@@ -223,12 +330,17 @@ class Builder:
     def store_part(self, variable: Variable, typed: str, path: Sequence[str]) -> None:
         """Assign a `Typed` value to a part of a variable whose type is found at run time."""
         casts, whole = self.site(_current_casts), Reference(variable)
-        new = self.call(parts.assigned, casts, "txn", self.constant(variable), self.read(whole).source, typed, *path)
+        arguments = "txn", self.constant(variable), self.read(whole).source, self.kept(typed), *path
+        new = self.call(parts.assigned, casts, *arguments)
+        if guard := self.guard([whole]):
+            new = f"({new} if {guard} else {self.call(altered_rows.assigned, self.sites, *arguments)})"
         self.store(whole, Code(new, not variable.is_row))
 
     def store_element(self, variable: Variable, index: Code, value: Code) -> None:
         """``variable[index] := value``."""
         name, at, new = self.local(variable), self.kept(index.source), self.kept(value.source)
+        if self.follows(variable):
+            self.add(self.is_current())
         with self.block(f"if type({name}) is {self.constant(parts.Buffer)} and {at} and 0 < {at} <= len({name})"):
             self.add(f"{name}[{at} - 1], {name}.array = {new}, None")
         with self.block("else"):
@@ -245,7 +357,8 @@ class Builder:
                     and not value.known_type.is_array
                     and value.known_type.name == simple.uses[slot].type.name[:-2]
                 ):
-                    self._change(variable, parts.appended, self._inlined(sql, simple, value, variable.type.element))
+                    with self.guarded(self.guard(sql.inputs), partial(self.assign, variable, sql)):
+                        self._change(variable, parts.appended, self._inlined(sql, simple, value, variable.type.element))
                     return True
         return False
 
@@ -263,6 +376,10 @@ class Builder:
     def value(self, sql: Sql, declared: SqlType | None) -> Code:
         """The value of an expression, converted to a type. The type None gives it as `Typed`."""
         return self._expression(sql, declared, "value")
+
+    def is_inlined(self, sql: Sql, declared: SqlType | None) -> bool:
+        """Whether an expression is part of the function. It then neither runs DDL nor waits for it."""
+        return self._bound(sql, declared) is not None
 
     def condition(self, sql: Sql) -> str:
         """Source that is truthy exactly if an expression is true."""
@@ -292,6 +409,11 @@ class Builder:
         return self.facts.bound[sql]
 
     def _expression(self, sql: Sql, declared: SqlType | None, mode: str) -> Code:
+        code, guard = self.compiled(sql, declared, mode), self.guard(sql.inputs)
+        return Code(f"({code.source} if {guard} else {self.retyped_value(sql, declared)})") if guard else code
+
+    def compiled(self, sql: Sql, declared: SqlType | None, mode: str = "value") -> Code:
+        """Like `value`, where the `guard` of the expression holds."""
         simple = self._bound(sql, declared)
         if simple is None:
             if (key := (sql.text, sql.shown, sql.scope, declared)) not in self._deferred:

@@ -9,8 +9,10 @@ from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.binder import domain_casts
 from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.functions.conversions import apply_modifiers, can_assign, convert, shape_of
+from exdbsql.engine.query.functions.enum_versions import in_version, present_type, row_types_in
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr, null
-from exdbsql.engine.txn.routine_host import Columns
+from exdbsql.engine.query.semantics.plan_shapes import make_room
+from exdbsql.engine.txn.routine_host import Columns, RoutineHost
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error, ProgrammingError
@@ -22,6 +24,8 @@ from exdbsql.schema.values.record import Record
 
 INPUTS: Final = 0
 """The relation whose columns are the inputs of an expression."""
+
+_KEPT_VERSIONS: Final = 32
 
 Typed = tuple[Any, SqlType]
 """A value whose type is known only at run time."""
@@ -49,11 +53,42 @@ def declared_fields(row_type: SqlType) -> list[SqlType]:
 
 
 class Casts:
-    """The conversions of one routine. The target None gives the value as `Typed`."""
+    """The conversions of one routine. The target None gives the value as `Typed`.
+
+    Attributes:
+        followed: the declared types that contain row types, each with its version in `dictionary`.
+    """
 
     def __init__(self, dictionary: Dictionary) -> None:
         self.dictionary = dictionary
+        self.followed: dict[SqlType, SqlType] = {}
+        self._versions: dict[int, tuple[Dictionary, Casts | None]] = {}
         self._of_values: dict[tuple[SqlType, SqlType | None], RowFunction | None] = {}
+
+    def follow(self, declared: SqlType) -> bool:
+        """Return whether a type contains row types. If so, `at` looks for changes of it."""
+        if row_types_in(declared):
+            self.followed[declared] = declared
+        return declared in self.followed
+
+    def at(self, dictionary: Dictionary) -> "Casts":
+        """The conversions for other definitions. They are these, unless a followed type differs."""
+        known = self._versions.get(id(dictionary))
+        if known is None:
+            other = Casts(dictionary)
+            other.followed = {one: present_type(dictionary, one, self.dictionary) for one in self.followed}
+            make_room(self._versions, _KEPT_VERSIONS)
+            known = self._versions[id(dictionary)] = dictionary, None if other.followed == self.followed else other
+        return known[1] or self
+
+    def present(self, declared: SqlType) -> SqlType:
+        """The version of a type in `dictionary`."""
+        return self.followed.get(declared) or present_type(self.dictionary, declared)
+
+    def present_value(self, host: RoutineHost, txn: Transaction, typed: Typed, declared: SqlType) -> Any:
+        """Convert one value to the session's version of a followed type."""
+        casts = self.at(host.dictionary)
+        return casts.value(txn, typed, casts.present(declared))
 
     def expression(self, value: Expr, declared: SqlType | None) -> Expr:
         """The converted expression, or `value` itself if it needs no conversion."""
@@ -61,7 +96,9 @@ class Casts:
         if declared is None:
             return Call(TEXT, False, "typed", "({0}, kind)", (value,), strict=False, names=(("kind", source),))
         target, domain = base_and_domain(declared)
-        if source.is_record and target.is_record:
+        if source.name == target.name and row_types_in(target):
+            value = in_version(self.dictionary, value, target)
+        elif source.is_record and target.is_record:
             if target.attributes is not None and source != target:
                 names = (("converted", RowCast(self, declared_fields(target), target).record),)
                 value = Call(target, value.nullable, "cast", "converted(txn, {0})", (value,), names=names)

@@ -1,11 +1,12 @@
 """Generates the code of the PL/pgSQL statements that contain no others."""
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from exdbsql.engine.routines import errors, parts, results
+from exdbsql.engine.routines.altered_rows import CURRENT
 from exdbsql.engine.routines.builder import Builder, Code, tuple_of
-from exdbsql.engine.routines.casts import declared_fields
 from exdbsql.engine.routines.embedded import Dynamic, Embedded
 from exdbsql.schema import sqlstate
 from exdbsql.schema.lexer.statements import first_keywords
@@ -45,8 +46,9 @@ class Commands:
         """Source that runs a query. As in PostgreSQL, `row_limit` does not apply to EXECUTE."""
         builder = self.builder
         if isinstance(query, nodes.Sql):
-            embedded = builder.site(Embedded, sql=query, finish=finish, row_limit=row_limit)
-            return f"{embedded}.run(txn, {builder.inputs(query)})"
+            prepare, guard = partial(Embedded, finish=finish, row_limit=row_limit), builder.guard(query.inputs)
+            source = f"{builder.site(prepare, sql=query)}.run(txn, {builder.inputs(query)})"
+            return f"({source} if {guard} else {builder.retyped(query, prepare)})" if guard else source
         inputs = [builder.value(query.command, TEXT).source, *map(self.typed, query.using)]
         dynamic = builder.site(Dynamic, node=query, finish=finish, may_have_several=may_have_several)
         return f"{dynamic}.run(txn, {tuple_of(inputs)})"
@@ -70,9 +72,10 @@ class Commands:
     def targets(self, targets: Sequence[Reference]) -> results.Targets:
         """The converter of the rows that `store_row` assigns."""
         variable, casts = targets[0].variable, self.environment.casts
+        follows = any(self.builder.follows(one.variable) for one in targets)
         if targets[0].field is not None or not variable.is_row:
-            return results.Targets(casts, list(map(self.builder.type_of, targets)))
-        return results.Targets(casts, None if variable.is_dynamic else declared_fields(variable.type))
+            return results.Targets(casts, list(map(self.builder.type_of, targets)), follows)
+        return results.Targets(casts, None if variable.is_dynamic else variable.type, follows)
 
     def store_row(self, targets: Sequence[Reference], row: str) -> None:
         """Assign a converted row."""
@@ -82,9 +85,11 @@ class Commands:
                 builder.store(target, Code(f"{row}[{at}]"))
         elif variable.declared is variable.type:
             builder.hold(variable, Code(row, False))
+            if builder.follows(variable):
+                builder.add(f"if type({row}) is not tuple: {CURRENT} = False")
         else:
-            record = builder.kept(f"{builder.constant(variable.type)}.shape(*{row})")
-            builder.store(targets[0], builder.converted(Code(record, False), variable.type, variable.declared))
+            record = builder.kept(f"{builder.constant(variable.type)}.shape(*{row}) if type({row}) is tuple else {row}")
+            builder.store(targets[0], builder.from_typed(variable, f"({record}, {record}.shape.composite)"))
 
     def counted_pair(self, source: str) -> tuple[str, str]:
         """Keep a number of rows and what comes with it in two locals."""
@@ -104,11 +109,14 @@ class Commands:
         match node.path:
             case [] if builder.store_appended(variable, node.value):
                 pass
-            case [] | [str()] as path:
-                target = Reference(variable, *map(str, path))
-                builder.store(target, builder.value(node.value, builder.type_of(target)))
+            case []:
+                builder.assign(variable, node.value)
+            case [str(name)]:
+                builder.assign_field(Reference(variable, name), node.value)
             case [nodes.Subscript(None, nodes.Sql() as index, False)] if element and not is_vector(variable.type):
-                builder.store_element(variable, builder.value(index, INTEGER), builder.value(node.value, element))
+                builder.store_element(
+                    variable, builder.value(index, INTEGER), builder.value_for(variable, node.value, element)
+                )
             case _:
                 builder.store_part(variable, self.typed(node.value), list(map(self._step, node.path)))
 
@@ -137,11 +145,13 @@ class Commands:
 
     def call(self, node: nodes.Call) -> None:
         builder = self.builder
-        outputs = builder.kept(self.run(node.query, results.outputs(self.environment.casts, node.variables)))
+        outputs = builder.kept(self.run(node.query, results.outputs(node.variables)))
         builder.add(f"txn = {self.host}.transaction(txn)")
         for variable in dict.fromkeys(node.variables.values()):
             with builder.block(f"if {builder.constant(variable)} in {outputs}"):
-                builder.store(Reference(variable), Code(f"{outputs}[{builder.constant(variable)}]"))
+                builder.store(
+                    Reference(variable), builder.from_typed(variable, f"{outputs}[{builder.constant(variable)}]")
+                )
 
     def end_transaction(self, node: nodes.EndTransaction) -> None:
         self.builder.add(f"txn = {self.host}.end_transaction(commit={node.commits}, chain={node.chains})")
@@ -188,7 +198,7 @@ class Commands:
     def open(self, node: nodes.Open) -> None:
         builder, cursor = self.builder, node.cursor
         values = [
-            builder.kept(builder.value(sql, one.declared).source)
+            builder.kept(builder.value_for(one, sql).source)
             for one, sql in zip(cursor.arguments, node.arguments, strict=True)
         ]
         for argument, value in zip(cursor.arguments, values, strict=True):

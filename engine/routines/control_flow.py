@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.codegen.yield_points import YIELD_LINE
 from exdbsql.engine.query.ir.expressions import null
-from exdbsql.engine.routines import errors, parts, results
+from exdbsql.engine.routines import altered_rows, errors, parts, results
 from exdbsql.engine.routines.builder import Code, tuple_of
 from exdbsql.engine.routines.casts import Typed
 from exdbsql.engine.routines.commands import Commands
@@ -23,6 +23,7 @@ from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Reference
 from exdbsql.schema.threads.preemption import give_way
 from exdbsql.schema.threads.recursion import recursive
+from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import INTEGER, TEXT, record_of
 from exdbsql.schema.values.record import Record, Shape
 
@@ -84,7 +85,10 @@ class ControlFlow:
         builder, context = self._builder, self._builder.context
         for variable in node.variables:
             builder.context = f"{self._title} line {variable.line} during statement block local variable initialization"
-            builder.store(Reference(variable), self._initial(variable))
+            if variable.default is None:
+                builder.hold(variable, self._initial(variable))
+            else:
+                builder.assign(variable, variable.default)
         builder.context = context
         if not node.label.is_used:
             self._protected(node)
@@ -96,8 +100,6 @@ class ControlFlow:
 
     def _initial(self, variable: nodes.Variable) -> Code:
         builder = self._builder
-        if variable.default is not None:
-            return builder.value(variable.default, variable.declared)
         if variable.query is not None:
             return Code(builder.constant(variable.name), False)
         return builder.code(builder.environment.casts.expression(null(variable.type), variable.declared), ())
@@ -136,7 +138,11 @@ class ControlFlow:
                 source = builder.call(_Holder(holder.name), self._commands.typed(node.subject))
             else:
                 holder.declared = record_of([(holder.name, subject.known_type)])
-                source = tuple_of([builder.value(node.subject, subject.known_type).source])
+                source = builder.compiled(node.subject, subject.known_type).source
+                if guard := builder.guard(node.subject.inputs):
+                    late = builder.retyped_value(node.subject), builder.constant(subject.known_type)
+                    source += f" if {guard} else {builder.call(altered_rows.subject, builder.sites, 'txn', *late)}"
+                source = tuple_of([source])
             builder.hold(holder, Code(source, False))
         otherwise: Callable[[], None] | None = partial(self.body, node.otherwise) if node.otherwise else None
         if node.otherwise is None:
@@ -254,18 +260,22 @@ class ControlFlow:
     def _foreach(self, node: nodes.Foreach) -> None:
         builder, targets, item = self._builder, node.targets, self._builder.module.temporary()
         types = list(map(builder.type_of, targets))
-        declared = types[0] if len(targets) == 1 else record_of(("", kind or TEXT) for kind in types)
+        fields = [kind or builder.field_type(one) or TEXT for one, kind in zip(targets, types, strict=True)]
+        declared = types[0] if len(targets) == 1 else record_of(("", kind) for kind in fields)
         casts, array = builder.constant(builder.environment.casts), self._commands.typed(node.array)
-        items = builder.kept(
-            builder.call(parts.items, casts, "txn", array, str(node.slice), builder.constant(declared))
-        )
+        wanted = builder.constant(declared)
+        if declared and any(builder.follows(one.variable) for one in targets):
+            wanted = f"{builder.present_casts()}.present({wanted})"
+        items = builder.kept(builder.call(parts.items, casts, "txn", array, str(node.slice), wanted))
         with self._loop(f"for {item} in {items}", node):
             if len(targets) == 1:
                 builder.store(targets[0], Code(item))
             else:
                 for at, (target, kind) in enumerate(zip(targets, types, strict=True)):
                     field = Code(builder.kept(f"None if {item} is None else {item}.values[{at}]"))
-                    builder.store(target, field if kind else builder.converted(field, TEXT, None))
+                    builder.store(
+                        target, field if kind else builder.converted(field, base_and_domain(fields[at])[0], None)
+                    )
             self.body(node.body)
         self._commands.set_found(f"bool({items})")
         self._pass_on()

@@ -17,6 +17,7 @@ from exdbsql.engine.query.binder.declared_types import DeclaredTypes
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.codegen.function import in_numeric_context
 from exdbsql.engine.routines import errors
+from exdbsql.engine.routines.altered_rows import CURRENT
 from exdbsql.engine.routines.builder import Builder, Code, Facts
 from exdbsql.engine.routines.casts import Casts
 from exdbsql.engine.routines.commands import ROW_COUNT, Commands
@@ -32,7 +33,7 @@ from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.plpgsql import nodes
-from exdbsql.schema.plpgsql.nodes import Reference, Variable
+from exdbsql.schema.plpgsql.nodes import Variable
 from exdbsql.schema.plpgsql.parser import compilation_context, parse_body
 from exdbsql.schema.plpgsql.source import Heading
 from exdbsql.schema.threads.decimal_context import NumericContext
@@ -258,18 +259,20 @@ class _Frame:
 
     def _generate(self, builder: Builder, title: str) -> None:
         program, commands = builder.environment.program, Commands(builder, self.found)
+        builder.fixed = self.inputs if self.is_trigger else ()
         returns = Returns(commands, self.result, title)
         arguments = ", ".join(["txn", *map(builder.local, self.inputs)])
         with builder.block(f"def routine({arguments})"):
             with builder.block("if type(getcontext()) is not NumericContext"):
                 builder.add(f"return {builder.call(in_numeric_context, 'routine', arguments)}")
             builder.add(f"{JUMP} = {ROW_COUNT} = 0")
+            builder.add(f"{CURRENT} = True")
             if self.result.form == "set":
                 builder.add(f"{RESULTS} = []")
             for variable in self.inputs:
                 builder.note(variable, Code("", variable not in self.present))
                 if variable.type.attributes is not None and not self.is_trigger:
-                    builder.store(Reference(variable), Code(builder.local(variable)))
+                    builder.hold(variable, builder.fields(Code(builder.local(variable))))
             for variable, value in self.initial.items():
                 if variable in program.used or variable in self.result.outputs:
                     builder.hold(variable, Code(builder.constant(value), value is None))

@@ -9,7 +9,7 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.query.functions.conversions import shape_of
 from exdbsql.engine.routines.casts import Casts, RowCast, Typed, declared_fields
 from exdbsql.engine.routines.errors import fail
-from exdbsql.engine.txn.routine_host import Columns, NestedStatement, RoutineHost
+from exdbsql.engine.txn.routine_host import Columns, NestedStatement, RoutineHost, RowSource
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError, raised_error
@@ -63,23 +63,42 @@ class SingleValue:
 
 
 class Targets:
-    """Converts rows for the targets of INTO or FOR. With the types None, each row becomes a `Record`."""
+    """Converts rows for the targets of INTO or FOR.
 
-    def __init__(self, casts: Casts, types: Sequence[SqlType | None] | None) -> None:
-        self._cast = None if types is None else RowCast(casts, types)
+    Args:
+        types: those of several targets, or that of a row variable. With None, each row becomes a `Record`.
+        follows: whether the types follow DDL. A row variable gets a `Record` if its type has changed.
+    """
 
-    def first(self, txn: Transaction, shape: Shape, rows: list[Row]) -> tuple[int, Any]:
+    def __init__(self, casts: Casts, types: Sequence[SqlType | None] | SqlType | None, follows: bool = False) -> None:
+        self._casts, self._types, self._follows = casts, types, follows
+        fields = declared_fields(types) if isinstance(types, SqlType) else types
+        self._cast = None if fields is None else RowCast(casts, fields)
+        self._altered: tuple[Casts, Targets] | None = None
+
+    def first(self, txn: Transaction, source: NestedStatement | RowSource, rows: list[Row]) -> tuple[int, Any]:
         """The number of rows and the first row. Without rows, all its fields are NULL."""
+        shape = source.record
         row = rows[0] if rows else (None,) * len(shape.attributes)
         if self._cast is None:
             return len(rows), Record(row, shape)
+        if self._follows and self._casts.at(source.dictionary) is not self._casts:
+            return len(rows), next(iter(self.each(txn, source, [row])))
         function = self._cast.function(shape.attributes)
         return len(rows), row if function is None else function(txn, row)
 
-    def each(self, txn: Transaction, shape: Shape, rows: Iterable[Row]) -> Iterable[Any]:
+    def each(self, txn: Transaction, source: NestedStatement | RowSource, rows: Iterable[Row]) -> Iterable[Any]:
         """All rows, converted on demand."""
+        shape = source.record
         if self._cast is None:
             return map(Record, rows, repeat(shape))
+        if self._follows and (casts := self._casts.at(source.dictionary)) is not self._casts:
+            types, altered = self._types or (), self._altered
+            types = casts.present(types) if isinstance(types, SqlType) else [t and casts.present(t) for t in types]
+            if altered is None or altered[0] is not casts:
+                altered = self._altered = casts, Targets(casts, types)
+            rows = altered[1].each(txn, source, rows)
+            return map(Record, rows, repeat(shape_of(types))) if isinstance(types, SqlType) else rows
         function = self._cast.function(shape.attributes)
         return rows if function is None else (function(txn, row) for row in rows)
 
@@ -92,8 +111,7 @@ class Loop:
 
     def __call__(self, txn: Transaction, statement: NestedStatement, rows: Iterable[Row], values: Row) -> Any:
         _columns(statement)  # It fails for a statement without a result.
-        shape = statement.record
-        return (1, self._targets.each(txn, shape, rows)) if rows else self._targets.first(txn, shape, [])
+        return (1, self._targets.each(txn, statement, rows)) if rows else self._targets.first(txn, statement, [])
 
 
 def into(targets: Targets, node: nodes.Execute, prints_parameters: bool) -> Finish:
@@ -111,7 +129,7 @@ def into(targets: Targets, node: nodes.Execute, prints_parameters: bool) -> Fini
                 hint = None if is_dynamic else "Make sure the query returns a single row, or use LIMIT 1."
                 raise raised_error("query returned more than one row", sqlstate.TOO_MANY_ROWS, detail, hint)
             rows = rows if is_dynamic else rows[:1]
-        return targets.first(txn, statement.record, rows)
+        return targets.first(txn, statement, rows)
 
     return finish
 
@@ -125,14 +143,19 @@ def _parameters(statement: NestedStatement, values: Row) -> str | None:
 class ResultRows:
     """The `Finish` of RETURN QUERY, whose result is a list of values of the routine's type."""
 
-    def __init__(self, casts: Casts, declared: SqlType) -> None:
-        self._casts, self._declared = casts, declared
+    def __init__(self, casts: Casts, declared: SqlType, follows: bool = False) -> None:
+        self._casts, self._declared, self._follows = casts, declared, follows
         self._type = kind = base_and_domain(declared)[0]
         mismatch = "structure of query does not match function result type"
         self._cast = RowCast(casts, declared_fields(kind) if kind.is_record else [declared], mismatch=mismatch)
 
     def __call__(self, txn: Transaction, statement: NestedStatement, rows: list[Row], values: Row) -> list[Any]:
         columns, kind, declared = _columns(statement), self._type, self._declared
+        if self._follows and (casts := self._casts.at(statement.dictionary)) is not self._casts:
+            present = casts.present(kind)
+            if columns != kind.attributes:
+                found = ResultRows(casts, present)(txn, statement, rows, values)
+                return [self._casts.value(txn, (one, present), declared) for one in found]
         if not kind.is_record:
             return [row[0] for row in self._cast.rows(txn, columns, rows)]
         if kind.attributes is None:
@@ -147,22 +170,29 @@ def require_row(typed: Typed) -> None:
         fail(sqlstate.DATATYPE_MISMATCH, "cannot return non-composite value from function returning composite type")
 
 
-def returned_row(casts: Casts, declared: SqlType, mismatch: str) -> Callable[[Transaction, Typed], Record | None]:
+def returned_row(casts: Casts, declared: SqlType, mismatch: str, follows: bool = False) -> Callable[..., Record | None]:
     """The function that checks the value after RETURN or RETURN NEXT against a row type."""
     kind = base_and_domain(declared)[0]
     cast = RowCast(casts, declared_fields(kind), kind, mismatch)
 
-    def checked(txn: Transaction, typed: Typed) -> Record | None:
+    def checked(host: RoutineHost, txn: Transaction, typed: Typed) -> Record | None:
         value: Record | None = typed[0]
         if value is not None and kind.attributes is not None:
+            if (
+                follows
+                and value.shape.attributes != kind.attributes
+                and (now := casts.at(host.dictionary)) is not casts
+            ):
+                present = now.present(kind)
+                return casts.value(txn, (returned_row(now, present, mismatch)(host, txn, typed), present), declared)
             value = cast.record(txn, value)
         return value if kind is declared else casts.value(txn, (value, kind), declared)
 
     return checked
 
 
-def outputs(casts: Casts, variables: Mapping[int | str, nodes.Variable]) -> Finish:
-    """The `Finish` of CALL, whose result has the new value of each variable that is an output argument."""
+def outputs(variables: Mapping[int | str, nodes.Variable]) -> Finish:
+    """The `Finish` of CALL, whose result has the new `Typed` value of each variable that is an output argument."""
 
     def finish(txn: Transaction, statement: NestedStatement, rows: list[Row], values: Row) -> dict[Any, Any]:
         arguments = () if statement.called is None else statement.called.arguments
@@ -178,7 +208,7 @@ def outputs(casts: Casts, variables: Mapping[int | str, nodes.Variable]) -> Fini
                 fail(sqlstate.SYNTAX_ERROR, message)
             if variable.is_constant:
                 fail(sqlstate.ERROR_IN_ASSIGNMENT, f'variable "{variable.name}" is declared CONSTANT')
-            results[variable] = casts.value(txn, (rows[0][column], _columns(statement)[column][1]), variable.declared)
+            results[variable] = rows[0][column], _columns(statement)[column][1]
         return results
 
     return finish

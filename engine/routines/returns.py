@@ -5,7 +5,8 @@ from typing import Final, Literal, NamedTuple
 
 from exdbsql.engine.query.functions.conversions import shape_of
 from exdbsql.engine.query.ir.expressions import Const, Param
-from exdbsql.engine.routines import results
+from exdbsql.engine.routines import altered_rows, results
+from exdbsql.engine.routines.altered_rows import CURRENT
 from exdbsql.engine.routines.builder import Code, tuple_of
 from exdbsql.engine.routines.commands import Commands
 from exdbsql.schema import sqlstate
@@ -40,6 +41,7 @@ class Returns:
 
     def __init__(self, commands: Commands, result: Result, title: str) -> None:
         self._commands, self._builder, self._result, self._title = commands, commands.builder, result, title
+        self._follows = result.form in ("value", "set") and commands.builder.follows(result.type)
 
     def at_end(self) -> None:
         """The code after the last statement."""
@@ -60,7 +62,7 @@ class Returns:
             casting = f"{self._title} while casting return value to function's return type"
             mismatch = "returned record type does not match expected record type"
             builder.add(f"return {self._value(node.value, mismatch, casting)}")
-        elif (variable := self._row_variable(node.value)) is not None:
+        elif (variable := self._row_variable(node.value)) is not None and not builder.follows(variable):
             builder.add(f"return {builder.local(variable) if result.form == 'row trigger' else None}")
         elif result.form == "row trigger":
             mismatch = "returned row structure does not match the structure of the triggering table"
@@ -77,16 +79,29 @@ class Returns:
 
     def return_query(self, node: nodes.ReturnQuery) -> None:
         builder, commands = self._builder, self._commands
-        rows = builder.kept(commands.run(node.query, results.ResultRows(commands.environment.casts, self._result.type)))
+        rows = builder.kept(
+            commands.run(node.query, results.ResultRows(commands.environment.casts, self._result.type, self._follows))
+        )
         builder.add(f"{RESULTS} += {rows}")
         commands.count(f"len({rows})")
 
     def _outputs(self) -> str:
         builder, result = self._builder, self._result
-        values = [builder.read(Reference(variable)).source for variable in result.outputs]
+        values = list(map(self._as_compiled, result.outputs))
         if result.has_row_of_outputs:
             return builder.call(Record, tuple_of(values), builder.constant(shape_of(result.type)))
         return values[0] if values else builder.constant("")
+
+    def _as_compiled(self, variable: nodes.Variable) -> str:
+        """The value of a variable, in the version of its type that the caller expects."""
+        builder = self._builder
+        value = builder.read(Reference(variable)).source
+        if not builder.follows(variable):
+            return value
+        converted = builder.call(
+            altered_rows.in_version, builder.present_casts(), "txn", builder.constant(variable.type), value
+        )
+        return f"({value} if {CURRENT} else {converted})"
 
     def _row_variable(self, sql: nodes.Sql) -> nodes.Variable | None:
         """The variable that an expression consists of, if it has the type of the result."""
@@ -97,8 +112,10 @@ class Returns:
     def _value(self, sql: nodes.Sql, mismatch: str, casting: str) -> str:
         """Compute a result, and return the source that converts it. `casting` is the context of that source."""
         builder, declared = self._builder, self._result.type
+        if (variable := self._row_variable(sql)) is not None and builder.follows(variable):
+            return self._as_compiled(variable)
         expr, casts = builder.known(sql), builder.environment.casts
-        kind = None if expr is None else expr.type
+        kind = None if expr is None or builder.guard(sql.inputs) else expr.type
         if kind is not None and (kind == declared or not base_and_domain(declared)[0].is_record):
             value = builder.value(sql, kind)
             name, builder.context = builder.kept(value.source), casting
@@ -109,6 +126,8 @@ class Returns:
         if base_and_domain(declared)[0].is_record:
             builder.add(builder.call(results.require_row, typed))
             builder.context = casting
-            return builder.call(results.returned_row(casts, declared, mismatch), "txn", typed)
-        builder.context, kept = casting, builder.constant(declared)
-        return f"({typed}[0] if {typed}[1] is {kept} else {builder.call(casts.value, 'txn', typed, kept)})"
+            return builder.call(
+                results.returned_row(casts, declared, mismatch, self._follows), builder.host, "txn", typed
+            )
+        builder.context = casting
+        return builder.untyped(typed, declared)

@@ -9,6 +9,7 @@ from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.binder import domain_casts
 from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.functions.conversions import apply_modifiers, can_assign, convert, record_call
+from exdbsql.engine.query.functions.enum_versions import in_version, present_type
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.semantics.partition_rows import as_parent_row
 from exdbsql.engine.txn.routine_host import RoutineCall
@@ -23,7 +24,8 @@ Columns = Sequence[tuple[str, SqlType]]
 
 def result_expression(call: RoutineCall, columns: Columns | None, dictionary: Dictionary) -> Expr:
     """The result over a row with these columns as relation 1. Raises 42P13 if they do not fit."""
-    result, domain = base_and_domain(call.result_type)
+    expected, domain = base_and_domain(call.result_type)
+    result = present_type(dictionary, expected)
 
     def mismatch(detail: str) -> ProgrammingError:
         message = f"return type mismatch in function declared to return {call.result_type}"
@@ -55,6 +57,7 @@ def result_expression(call: RoutineCall, columns: Columns | None, dictionary: Di
         if len(row) != len(result.attributes):
             raise mismatch(f"Final statement returns too {'many' if len(row) > len(pairs) else 'few'} columns.")
         value = record_call(result, [_assigned(column, kind) for column, kind in pairs])
+    value = value if result == expected else in_version(dictionary, value, expected)
     return value if domain is None else domain_casts.checked(dictionary, domain, value)
 
 

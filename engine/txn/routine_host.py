@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.schema.errors import Error
+from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
@@ -130,6 +131,7 @@ class NestedStatement(Protocol):
         uses: the variables whose values `run` takes, in this order.
         columns: the names and types of the latest result, or None if the statement returns no rows.
         record: the shape of a ``record`` that takes one of these rows.
+        dictionary: the definitions for which that result was computed.
         tag: the command, such as SELECT or CREATE TABLE.
         called: the procedure of a CALL, whose result is one row of its output arguments, or 0.
     """
@@ -137,6 +139,7 @@ class NestedStatement(Protocol):
     uses: tuple[Variable, ...]
     columns: Columns | None
     record: Shape
+    dictionary: Dictionary
     tag: str
     called: Routine | None
 
@@ -147,6 +150,13 @@ class NestedStatement(Protocol):
         """Return the rows, or else the number of changed rows."""
 
 
+class RowSource(NamedTuple):
+    """Describes the rows of a cursor, as a `NestedStatement` does its own."""
+
+    record: Shape
+    dictionary: Dictionary
+
+
 class RoutineHost(Protocol):
     """The services of a session.
 
@@ -155,6 +165,14 @@ class RoutineHost(Protocol):
     """
 
     linked: dict[object, Any]
+
+    @property
+    def dictionary(self) -> Dictionary:
+        """The session's definitions."""
+
+    @property
+    def executed_ddl(self) -> Sequence[tuple[Dictionary, DdlStatement, Dictionary]]:
+        """The latest DDL of the running routines, with the definitions before and after each statement."""
 
     def function(self, call: RoutineCall) -> RoutineFunction:
         """The compiled routine, with its SET clauses, its role and the depth limit. The caller handles STRICT."""
@@ -223,7 +241,7 @@ class RoutineHost(Protocol):
     ) -> str:
         """Open a cursor of the session, and return its name."""
 
-    def fetch(self, txn: "Transaction", name: str, direction: str, count: int | None) -> tuple[Shape, list[Row]]:
+    def fetch(self, txn: "Transaction", name: str, direction: str, count: int | None) -> tuple[RowSource, list[Row]]:
         """Move a cursor "forward", "backward", "absolute" or "relative". A count of None means ALL."""
 
     def move(self, txn: "Transaction", name: str, direction: str, count: int | None) -> int:

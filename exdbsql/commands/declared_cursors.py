@@ -102,6 +102,7 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
         statement.hold,
         block.autocommitting,
         statement.is_binary,
+        dictionary=session.dictionary,
         keys=query.keys,
         key_changes=query.key_changes(block.transaction),
     )

@@ -10,6 +10,7 @@ from time import time
 from exdbsql.commands.cursor_keys import KeyChanges, KeyPositions
 from exdbsql.commands.result_rows import ResultRows
 from exdbsql.common.result import Answer, Parameters, Row, Shape
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 
@@ -29,6 +30,7 @@ class OpenCursor:
         keys: see `KeyedQuery`. The rows may have more columns than `shape`. None for a portal of Bind.
         key_changes: set if it has `keys`.
         key_changed_at: the last position at which WHERE CURRENT OF has assigned a key column.
+        dictionary: the definitions for which its query was planned.
     """
 
     text: str
@@ -44,6 +46,7 @@ class OpenCursor:
     keys: Mapping[int, KeyPositions] | None = None
     key_changes: KeyChanges | None = None
     key_changed_at: int = 0
+    dictionary: Dictionary | None = None
 
     def shown(self, rows: list[Row]) -> list[Row]:
         """The rows without their hidden keys."""

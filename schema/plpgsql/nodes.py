@@ -118,6 +118,11 @@ class Sql:
         return list(dict.fromkeys(Reference(one.variable) if one.position is None else one for one in self.mentions))
 
     @cached_property
+    def variables(self) -> list[Variable]:
+        """The variables among the `mentions`."""
+        return list(dict.fromkeys(one.variable for one in self.mentions))
+
+    @cached_property
     def records(self) -> dict[int, Variable]:
         """The variables of the type ``record``, by their positions among the `inputs`."""
         return {at: one.variable for at, one in enumerate(self.inputs) if one.variable.is_dynamic}

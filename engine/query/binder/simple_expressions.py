@@ -46,7 +46,7 @@ def bind_expression(
             return None
         if sum(isinstance(node, (syntax.Query, syntax.Change)) for node in syntax_nodes(tree)) > 1:
             return None
-        uses = VariableUses(variables, results=() if target is None else (target,))
+        uses = VariableUses(variables, results=() if target is None else (target,), is_expression=True)
         context = StatementContext.in_routine(parsed, names, uses)
         if functions is not None:
             context.functions, context.aggregates = functions.functions, functions.aggregates

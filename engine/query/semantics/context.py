@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any, Final, NoReturn
 
 from exdbsql.engine.query.functions.conversions import NAME_CONVERSION, convert
-from exdbsql.engine.query.functions.enum_versions import in_present_version
+from exdbsql.engine.query.functions.enum_versions import in_present_version, row_types_in
 from exdbsql.engine.query.functions.relative_dates import relative_date
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
@@ -28,6 +28,7 @@ from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, split_name
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.model.search_path import ALL_NAMES, STORED_PATH, Names, note_names
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -272,7 +273,10 @@ class StatementContext:
         if slot == len(self.slots):
             self.slots.append(Slot(kind, given=True))
             self.placeholders.count += 1
-        return in_present_version(self.dictionary, Param(kind, True, slot))
+        value = in_present_version(self.dictionary, Param(kind, True, slot))
+        if value.type != kind or not self.variables.is_expression:
+            note_names(*(relation_of(one.name) for one in row_types_in(kind)))
+        return value
 
     def variable_fields(self, variable: Variable) -> list[tuple[str, Expr]]:
         """The names and values of the fields of a variable."""

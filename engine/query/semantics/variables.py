@@ -33,6 +33,7 @@ class VariableUses:
         uses: the variables of the remaining parameters.
         results: the types of result columns that are untyped literals.
         values: in an inlined function, the expression for each key. Its variables are no parameters.
+        is_expression: whether the code may become part of the routine, which follows changes of row types itself.
     """
 
     variables: Variables
@@ -40,6 +41,7 @@ class VariableUses:
     uses: list[Variable] = field(default_factory=list)
     results: Sequence[SqlType] = ()
     values: Sequence[Expr] | None = None
+    is_expression: bool = False
     _named: dict[tuple[str, ...], tuple[Variable, int] | None] = field(default_factory=dict)
     _numbered: dict[int, Variable | None] = field(default_factory=dict)
 

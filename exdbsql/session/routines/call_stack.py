@@ -4,6 +4,7 @@ Under READ COMMITTED, each statement of a volatile routine sees the latest commi
 of the calling statement.
 """
 
+from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, Final
@@ -13,6 +14,8 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ConflictError, OperationalError
+from exdbsql.schema.model.ddl_statements import DdlStatement
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.threads.recursion import in_new_segment
 from exdbsql.schema.types.sql_types import SqlType
@@ -28,6 +31,8 @@ _SEGMENT_FRAMES: Final = 360
 
 STATEMENT_FRAMES: Final = 24
 """The most frames that a statement, or a change of role and settings, adds to a call."""
+
+_KEPT_DDL: Final = 100
 
 Tables = Mapping[str, tuple[SqlType, Sequence[Row]]]
 NO_TABLES: Final[Tables] = MappingProxyType({})
@@ -68,6 +73,7 @@ class CallStack:
         unused: the transaction that a procedure has begun, until it runs a statement.
         loops: the running FOR loops over queries, with None for one whose rows are complete.
         handlers: the number of open exception blocks.
+        executed_ddl: see `RoutineHost`.
     """
 
     def __init__(self, session: RoutineSession) -> None:
@@ -77,6 +83,7 @@ class CallStack:
         self.unused: Transaction | None = None
         self.loops: list[LoopRows | None] = []
         self.handlers = 0
+        self.executed_ddl: deque[tuple[Dictionary, DdlStatement, Dictionary]] = deque(maxlen=_KEPT_DDL)
         self._session, self._block, self._locks = session, session.block, session.coordination
 
     def run(self, activation: Activation, function: Callable[..., Any], txn: Transaction, inputs: Sequence[Any]) -> Any:
@@ -113,6 +120,8 @@ class CallStack:
                 txn.statement_start = start
             if depth == 1:
                 self._locks.in_routine, self.unused, self.handlers = False, None, 0
+                if self.executed_ddl:
+                    self.executed_ddl.clear()
             if self.loops:
                 self.end_loops(loops)
             if pinned is not None:

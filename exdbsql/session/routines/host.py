@@ -24,6 +24,7 @@ from exdbsql.engine.txn.routine_host import (
     NestedStatement,
     RoutineCall,
     RoutineFunction,
+    RowSource,
     TriggerCall,
     TriggerFunction,
     Variables,
@@ -42,11 +43,11 @@ from exdbsql.schema.errors import (
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.model.access import language_key
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.values.record import Shape
 from exdbsql.session.commits import Committer
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.routines.call_stack import Activation, CallStack, too_deep
@@ -74,6 +75,7 @@ class SessionHost:
         self._functions: dict[RoutineCall | TriggerCall, SessionFunction] = {}
         self._by_identity: dict[int, tuple[object, SessionFunction]] = {}
         self.linked: dict[object, Any] = {}
+        self.executed_ddl = self.stack.executed_ddl
         self._portals = itertools.count(1)
         self._looped_cursors: list[OpenCursor] = []
 
@@ -160,6 +162,11 @@ class SessionHost:
         return self.stack.top.may_commit and not self.stack.top.subtransactions
 
     # Statements
+
+    @property
+    def dictionary(self) -> Dictionary:
+        """The session's definitions."""
+        return self.session.plans.catalog.dictionary
 
     def names(self) -> Names:
         """The session's definitions and search path."""
@@ -383,14 +390,16 @@ class SessionHost:
             scroll is not False,
             keys=keyed.keys,
             key_changes=keyed.key_changes(txn),
+            dictionary=plan.dictionary,
         )
         self._block.locks.effects.append(lambda: self._block.cursors.pop(name, None))
         return name
 
-    def fetch(self, txn: Transaction, name: str, direction: str, count: int | None) -> tuple[Shape, list[Row]]:
+    def fetch(self, txn: Transaction, name: str, direction: str, count: int | None) -> tuple[RowSource, list[Row]]:
         """Move a cursor, and return the rows on the way."""
         shape, rows, _, _ = self._fetch(txn, name, direction, count, rows=True)
-        return record_of(shape), with_oids_of_names(rows or [], shape.named_types)
+        source = RowSource(record_of(shape), self._block.cursors[name].dictionary or self.dictionary)
+        return source, with_oids_of_names(rows or [], shape.named_types)
 
     def move(self, txn: Transaction, name: str, direction: str, count: int | None) -> int:
         """Like `fetch`, but only count the rows."""

@@ -89,7 +89,7 @@ class NestedPlan:
             self.columns = None if statement.columns is None else self.record.attributes
             self.called = statement.procedure and statement.procedure.routine
         self.planned, self.tag, self._bound, self._cache = planned, planned.shape.kind, bound, cache
-        self._planner, self.uses = cache.planner.shared, uses
+        self._planner, self.uses, self.dictionary = cache.planner.shared, uses, bound.dictionary
         return planned
 
     def revalidate(self) -> bool:

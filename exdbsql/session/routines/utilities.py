@@ -101,7 +101,7 @@ class NestedUtility:
             return 0
         shape, rows, count, _ = self._in_block(txn, partial(self._run, values))
         self.tag, self.shape = self.tag if self._query else shape.kind, shape
-        self.record = record_of(shape)
+        self.record, self.dictionary = record_of(shape), host.session.dictionary
         self.columns = None if shape.columns is None else self.record.attributes
         return max(count, 0) if rows is None else with_oids_of_names(rows, shape.named_types)
 
@@ -142,7 +142,9 @@ class NestedUtility:
         active = {name: session.tables.get(name) for name in host.stack.active_tables()}
         if isinstance(statement, Truncate):
             _refuse_in_use(self.tag, [name for name in statement.tables if name in active])
-        answer = run_utility(session, statement)
+        before, answer = session.dictionary, run_utility(session, statement)
+        if isinstance(statement, DdlText):
+            host.stack.executed_ddl.append((before, statement.statement, session.dictionary))
         _refuse_in_use(answer[0].kind, [name for name in active if session.tables.get(name) is not active[name]])
         return answer
 

@@ -37,7 +37,8 @@ def column_or_variable(scope: Scope, node: syntax.ColumnRef | syntax.Star, bind_
             if exists and on_conflict == "error":
                 raise context.ambiguous_variable(node)
             return column
-    if not exists:
+    present = dict(reversed(context.variable_fields(variable))) if exists and count < len(node.parts) else {}
+    if count < len(node.parts) and node.parts[-1] not in present:
         message = f'record "{node.parts[count - 1]}" has no field "{node.parts[-1]}"'
         raise context.error(node, message, sqlstate.UNDEFINED_COLUMN)
     if context.name_log is not None:
@@ -49,7 +50,7 @@ def column_or_variable(scope: Scope, node: syntax.ColumnRef | syntax.Star, bind_
         if variable.collation and (count > 1 or variable.collation in context.dictionary.collations):
             return with_implicit_collation(value, variable.collation)
         return value if variable.collation is None else with_collation(context, value, variable.collation)
-    return context.variable_fields(variable)[fields.index(node.parts[-1])][1]
+    return present[node.parts[-1]]
 
 
 def numbered(context: StatementContext, node: syntax.Parameter) -> Expr:

@@ -1,0 +1,108 @@
+"""A call during which a row type changes converts its rows by column, or fails and changes nothing."""
+
+from contextlib import closing
+
+import pytest
+
+import exdbsql
+
+from .test_concurrent_routines import s as s  # noqa: PLC0414 - the fixture
+
+TABLE = """DROP TABLE IF EXISTS account CASCADE
+CREATE TABLE account (id int PRIMARY KEY, legacy int, balance int, branch int)
+INSERT INTO account VALUES (1, 0, 5050, 7)
+CREATE FUNCTION by_sql() RETURNS account LANGUAGE sql AS 'SELECT * FROM account'
+CREATE FUNCTION by_query() RETURNS SETOF account LANGUAGE plpgsql AS 'BEGIN RETURN QUERY TABLE account; END'
+CREATE FUNCTION by_output(OUT r account) LANGUAGE plpgsql AS 'BEGIN SELECT * INTO r FROM account; END'
+CREATE FUNCTION by_record() RETURNS account LANGUAGE plpgsql AS 'DECLARE r record; BEGIN TABLE account INTO r; RETURN r; END'
+""".splitlines()
+READS = [
+    "SELECT * INTO r FROM account FOR UPDATE",
+    "FOR r IN EXECUTE 'TABLE account' LOOP END LOOP",
+    "OPEN c FOR TABLE account; FETCH c INTO r; CLOSE c",
+    "r := (SELECT ROW(a.*) FROM account a)",
+    "SELECT array_agg(a) INTO rows FROM account a; r := rows[1]",
+    "SELECT balance INTO r.balance FROM account",
+]
+CALLS = ["r := by_sql()", "SELECT * INTO r FROM by_query()", "r := by_output()", "r := by_record()"]
+CHANGES = {
+    "DROP legacy, ADD added int DEFAULT 3": "5060",
+    "ALTER balance TYPE numeric(9, 2) USING balance / 100.0": "60.50",
+}
+
+
+def deposit(read):
+    change = "UPDATE account SET balance = r.balance + 10"
+    return f"DO $$ DECLARE r account%ROWTYPE; rows account[]; c refcursor; BEGIN {read}; {change}; END $$"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("change", CHANGES)
+def test_a_call_that_waits_for_ddl_reads_the_new_columns(s, change):
+    for read in READS + CALLS:
+        s.run(s.one, *TABLE, "BEGIN", f"ALTER TABLE account {change}")
+        if read in READS:  # Outside a block, the node would repeat a failed call.
+            s.run(s.two, "BEGIN")
+        finish = s.blocked(s.two, deposit(read))
+        s.run(s.one, "COMMIT")
+        finish()
+        assert s.run(s.two, "COMMIT", "SELECT balance::text FROM account") == [(CHANGES[change],)], read
+
+
+@pytest.mark.slow
+def test_a_row_from_before_the_ddl_of_another_session(s):
+    insert = "DO $$ DECLARE r account := (2, 1, 100, 8); BEGIN INSERT INTO account SELECT r.*; END $$"
+    rows = {"DROP legacy": (2, 100, 8), "ADD n int DEFAULT 3": (2, 1, 100, 8, 3), **dict.fromkeys(CHANGES)}
+    for change, row in rows.items():
+        s.run(s.one, *TABLE[:3], "BEGIN", f"ALTER TABLE account {change}")
+        s.run(s.two, "BEGIN")
+        finish = s.blocked(s.two, insert)
+        s.run(s.one, "COMMIT")
+        if row is None:
+            with pytest.raises(exdbsql.ConflictError, match="type account was changed during the call"):
+                finish()
+        else:
+            finish()
+        assert s.run(s.two, "ROLLBACK" if row is None else "COMMIT", "TABLE account ORDER BY 1")[1:] == [row] * bool(
+            row
+        )
+
+
+@pytest.fixture
+def con():
+    with closing(exdbsql.connect()) as con:
+        con.autocommit = True
+        for sql in TABLE[:3]:
+            con.execute(sql)
+        yield con
+
+
+@pytest.mark.parametrize(
+    "read",
+    [
+        "OPEN c FOR TABLE account; ALTER TABLE account DROP legacy; FETCH c INTO r",
+        "FOR r IN SELECT a.* FROM account a, generate_series(1, 2) LOOP ALTER TABLE account DROP IF EXISTS legacy; END LOOP",
+        "ALTER TABLE account RENAME TO a; ALTER TABLE a DROP legacy; TABLE a INTO r; ALTER TABLE a RENAME TO account",
+        "TABLE account INTO r; ALTER TABLE account ALTER balance TYPE numeric; rows := ARRAY[r]; r := rows[1]",
+    ],
+)
+def test_ddl_that_postgresql_refuses_or_misreads(con, read):
+    con.execute(deposit(read))
+    assert con.execute("SELECT balance FROM account").fetchall() == [(5060,)]
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "ALTER TABLE account DROP legacy, ADD n int; TABLE account INTO r; RETURN NEXT r",
+        "ALTER TABLE account DROP legacy, ADD n int; RETURN QUERY TABLE account",
+        "ALTER TABLE account ADD n int DEFAULT 1; TABLE account INTO r; RETURN NEXT r",
+        "TABLE account INTO r; ALTER TABLE account ALTER balance TYPE real USING 1; INSERT INTO account SELECT r.*",
+        "ALTER TABLE account ALTER balance TYPE real USING 1.2; TABLE account INTO r; CASE r.balance WHEN 1 THEN END CASE",
+    ],
+)
+def test_a_value_that_does_not_convert_changes_nothing(con, body):
+    con.execute(f"CREATE FUNCTION f() RETURNS SETOF account LANGUAGE plpgsql AS 'DECLARE r account; BEGIN {body}; END'")
+    with pytest.raises(exdbsql.ProgrammingError, match="type account was changed during the call"):
+        con.execute("SELECT * FROM f()")
+    assert con.execute("TABLE account").fetchall() == [(1, 0, 5050, 7)]
