@@ -127,7 +127,7 @@ def assigned(casts: Casts, txn: Transaction, variable: Variable, old: Any, value
             fail(sqlstate.UNDEFINED_COLUMN, f'record "{name}" has no field "{path[0]}"')
         at, fields = shape.names.index(path[0]), list((None,) * len(shape.names) if old is None else old.values)
         declared = declared_fields(shape.composite or record_of(shape.attributes))[at]
-        fields[at] = replaced(fields[at], declared, path[0], path[1:])
+        fields[at] = replaced(fields[at], (shape.domains and shape.domains[at]) or declared, path[0], path[1:])
         return Record(tuple(fields), shape)
 
     def with_part(old: Any, kind: SqlType, name: str, path: Sequence[Any]) -> Any:

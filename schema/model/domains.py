@@ -37,6 +37,8 @@ _over_column: Final = text_cache(1024)(with_renamed_column)
 
 def expanded(table: Table) -> Table:
     """An equivalent table without domains. A column's own default takes precedence."""
+    if table.query is not None:  # As in PostgreSQL, a materialized view takes any row of its query.
+        table = replace(table, columns=tuple(replace(one, domain=None) for one in table.columns))
     inherited = tuple(check for one in table.columns if one.domain for check in _checks(one.domain, one))
     of_fields = (_field_check(one) for one in table.columns if has_field_domains(one.type))
     inherited += tuple(check for check in of_fields if all(check.expression != one.expression for one in table.checks))

@@ -34,6 +34,7 @@ class Shape:
         sort_keys: the positions of the fields that have a collation, with the function that gives their sort key.
         composite: the named type of the records, or None.
         collations: the name of the collation of each field, or None. It may be empty if no field has one.
+        domains: likewise, the domains of the fields of a query's row.
         padded: the positions of the char(n) and char(n)[] fields, whose trailing spaces do not count.
     """
 
@@ -41,6 +42,7 @@ class Shape:
     sort_keys: tuple[tuple[int, Callable[[Any], Any]], ...] = ()
     composite: Any = None
     collations: tuple[str | None, ...] = ()
+    domains: tuple[Any, ...] = ()
     names: tuple[str, ...] = field(init=False, compare=False)
     types: tuple[Any, ...] = field(init=False, compare=False)
     padded: tuple[int, ...] = field(init=False, compare=False)

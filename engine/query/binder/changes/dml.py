@@ -309,7 +309,8 @@ class ChangeBinder:
             raise context.error(node.returning[0], "RETURNING must have at least one column", sqlstate.SYNTAX_ERROR)
         exprs = [operators.typed(context, o.node, o.expr) for o in outputs]
         columns = (
-            OutputColumn(o.name, expr.type, expr.nullable, o.origin) for o, expr in zip(outputs, exprs, strict=True)
+            OutputColumn(o.name, expr.type, expr.nullable, o.origin, o.domain)
+            for o, expr in zip(outputs, exprs, strict=True)
         )
         return Returning(tuple(exprs), tuple(columns), any(part in (mark, action, leaf) for part in walk(tuple(exprs))))
 
