@@ -271,7 +271,8 @@ class Database(EngineState):
             indexes = [store.functional_indexes for store, _ in changes]
             costly = prepared.costly = CostlyKeys(changes)
             for table, (store, writes) in zip(prepared.write_set.tables, replicated, strict=True):
-                table.keys = costly.for_entry(store, writes) if self.sends_keys and store.functional_indexes else None
+                has_keys = self.sends_keys and store.functional_indexes
+                table.keys = costly.for_entry(store, writes, self.has_level_5()) if has_keys else None
             with costly, self.commit_lock:
                 if indexes == [store.functional_indexes for store, _ in changes]:
                     self._prepare(transaction, prepared, changes)

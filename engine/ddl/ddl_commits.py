@@ -102,7 +102,11 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
     changes = commits.changes_of(transaction)
     _check_deferred(database, transaction, catalog, changes)
     costly = CostlyKeys(changes)
-    keys = {store.definition.id: costly.for_entry(store, writes) for store, writes in changes if store.costly_indexes}
+    keys = {
+        store.definition.id: costly.for_entry(store, writes, database.has_level_5())
+        for store, writes in changes
+        if store.costly_indexes
+    }
     for _ in range(_ROUNDS):
         catch_up(database, transaction, catalog)
     with contextlib.ExitStack() as stack, database.commit_lock:

@@ -367,7 +367,7 @@ def verify_index_keys(
     found = {}
     for own, writes in changes:
         if own.functional_indexes:
-            keys = found[own.definition.id] = costly.for_entry(own, writes)
+            keys = found[own.definition.id] = costly.for_entry(own, writes, database.has_level_5())
             keys.position = resolved.position
             store = resulting.get(own.definition.id, own)
             costly.add(store, writes, keys)

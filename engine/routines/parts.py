@@ -5,13 +5,12 @@ from itertools import takewhile
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.query.functions.conversions import shape_of
+from exdbsql.engine.query.library.array_assignment import OMITTED, assigned_element, assigned_slice, splice
 from exdbsql.engine.query.library.array_values import (
     array_append,
     array_length,
-    assigned_block,
-    assigned_cell,
-    assigned_element,
-    assigned_slice,
+    array_lower,
+    array_upper,
     cardinality,
     element_at,
 )
@@ -42,10 +41,24 @@ class Buffer(list[Any]):
 
     Attributes:
         array: the same elements as an immutable value, if that has been needed since the last change.
+        lower: the lower bound. Generated code relies on its being 1 in an object of exactly this class.
     """
 
-    __slots__ = ("array",)
+    __slots__ = ("array", "lower")
     array: Array | None
+    lower: int
+
+
+class _ShiftedBuffer(Buffer):
+    """A buffer with another lower bound."""
+
+    __slots__ = ()
+
+
+def _buffer(elements: Sequence[Any], lower: int, array: Array | None) -> Buffer:
+    buffer = Buffer(elements) if lower == 1 else _ShiftedBuffer(elements)
+    buffer.lower, buffer.array = lower, array
+    return buffer
 
 
 def whole(held: Buffer | Array | None) -> Array | None:
@@ -53,16 +66,16 @@ def whole(held: Buffer | Array | None) -> Array | None:
     if not isinstance(held, Buffer):
         return held
     if held.array is None:
-        held.array = checked_array(tuple(held))
+        held.array = checked_array(tuple(held), held.lower)
     return held.array
 
 
 def element(held: Any, index: int | None) -> Any:
     """``variable[index]``."""
-    elements = held if type(held) is Buffer or held is None else held.elements
-    if elements is None or index is None or not 0 < index <= len(elements):
+    elements = held.elements if type(held) is Array else held
+    if elements is None or index is None or not 0 <= (at := index - held.lower) < len(elements):
         return None
-    found = elements[index - 1]
+    found = elements[at]
     return None if type(found) is Array else found
 
 
@@ -70,28 +83,45 @@ def with_element(held: Any, index: int | None, value: Any) -> Buffer:
     """``variable[index] := value``, unless generated code has replaced an element of a `Buffer` itself."""
     if type(held) is Buffer and index == len(held) + 1:
         return appended(held, value)
-    array = assigned_element(whole(held), index, value)
-    buffer = Buffer(array.elements)
-    buffer.array = array
-    return buffer
+    if not isinstance(held, Buffer) or index is None:
+        array = assigned_element(whole(held), value, index)
+        return _buffer(array.elements, array.lower, array)
+    held.lower, held.array = splice(held, held.lower, index, (value,)), None
+    return held if (held.lower == 1) == (type(held) is Buffer) else _buffer(held, held.lower, None)
 
 
 def appended(held: Any, value: Any) -> Buffer:
     """``variable := variable || value``."""
-    buffer = held if type(held) is Buffer else Buffer(array_append(held, None).elements[:-1])
-    buffer.append(value)
-    buffer.array = None
-    return buffer
+    if type(held) is Buffer:
+        held.append(value)
+        held.array = None
+        return held
+    if isinstance(held, Buffer):
+        return with_element(held, held.lower + len(held), value)
+    array = array_append(held, value)
+    return _buffer(array.elements, array.lower, array)
 
 
 def length(held: Any, dimension: int) -> int | None:
     """``array_length(variable, dimension)``. A `Buffer` is never empty."""
-    return array_length(held, dimension) if type(held) is not Buffer else len(held) if dimension == 1 else None
+    return array_length(held, dimension) if type(held) is Array else len(held) if dimension == 1 else None
+
+
+def lower_bound(held: Any, dimension: int) -> int | None:
+    """``array_lower(variable, dimension)``."""
+    return array_lower(held, dimension) if type(held) is Array else held.lower if dimension == 1 else None
+
+
+def upper_bound(held: Any, dimension: int) -> int | None:
+    """``array_upper(variable, dimension)``."""
+    if type(held) is Array:
+        return array_upper(held, dimension)
+    return held.lower + len(held) - 1 if dimension == 1 else None
 
 
 def size(held: Any) -> int:
     """``cardinality(variable)``."""
-    return len(held) if type(held) is Buffer else cardinality(held)
+    return cardinality(held) if type(held) is Array else len(held)
 
 
 READERS: Final[dict[str, tuple[str, Callable[..., Any]]]] = {
@@ -100,7 +130,8 @@ READERS: Final[dict[str, tuple[str, Callable[..., Any]]]] = {
         element,
     ),
     "array_length": ("(len({0}) if (at := {1}) == 1 and type({0}) is Buffer else read({0}, at))", length),
-    "array_upper": ("read({0}, {1})", length),
+    "array_lower": ("read({0}, {1})", lower_bound),
+    "array_upper": ("read({0}, {1})", upper_bound),
     "cardinality": ("read({0})", size),
 }
 """By the name of a call: the template that reads an array variable without copying it, and its function ``read``."""
@@ -148,13 +179,13 @@ def assigned(casts: Casts, txn: Transaction, variable: Variable, old: Any, value
         if has_slice:
             new = replaced(None, kind, name, rest)
             ends = [end for one in subscripts for end in (index(one.lower) if one.is_slice else 1, index(one.upper))]
-            return assigned_slice(old, ends[0], ends[1], new) if len(ends) == 2 else assigned_block(old, new, *ends)
+            return assigned_slice(old, new, *ends)
         indexes = [index(one.upper) for one in subscripts]
         new = replaced(element_at(old, *indexes), kind.element, name, rest)
-        return assigned_element(old, indexes[0], new) if len(indexes) == 1 else assigned_cell(old, new, *indexes)
+        return assigned_element(old, new, *indexes)
 
     def index(bound: Typed | None) -> Any:
-        return -1 if bound is None else casts.value(txn, bound, INTEGER)
+        return OMITTED if bound is None else casts.value(txn, bound, INTEGER)
 
     return replaced(old, variable.declared, variable.name, path)
 

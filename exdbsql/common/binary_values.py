@@ -17,6 +17,7 @@ from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values import object_names
 from exdbsql.schema.values.array import MAX_DIMENSIONS, Array
+from exdbsql.schema.values.array_bounds import keeps_former_result
 from exdbsql.schema.values.interval import MICROSECONDS_PER_DAY, Interval
 from exdbsql.schema.values.record import Record
 
@@ -134,9 +135,9 @@ def _decode_jsonb(encoding: str, data: bytes) -> str:
 
 
 def _encode_array(element: Codec, oid: int, array: Array) -> bytes:
-    dimensions, values = array.dimensions, list(array.flat())
+    dimensions, values = array.subscripts, list(array.flat())
     parts = [_ARRAY.pack(len(dimensions), any(value is None for value in values), oid)]
-    parts += [_DIMENSION.pack(length, 1) for length in dimensions]
+    parts += [_DIMENSION.pack(len(span), span.start) for span in dimensions]
     parts += [NULL if value is None else INT32.pack(len(data := element.encode(value))) + data for value in values]
     return b"".join(parts)
 
@@ -183,14 +184,18 @@ def _decode_array(element: Codec, oid: int, data: bytes) -> Array:
     count, _, sent = _ARRAY.unpack_from(data)
     if not 0 <= count <= MAX_DIMENSIONS or not (sent == oid or {sent, oid} <= _TEXT_OIDS):
         raise ValueError("invalid array header")
-    lengths = [_DIMENSION.unpack_from(data, _ARRAY.size + _DIMENSION.size * n)[0] for n in range(count)]
+    header = struct.unpack_from(f"!{2 * count}i", data, _ARRAY.size)
+    lengths, bounds = header[::2], header[1::2]
     fields, end = read_fields(data, _ARRAY.size + _DIMENSION.size * count, math.prod(lengths) if lengths else 0)
     if end != len(data) or min(lengths, default=0) < 0:
         raise ValueError("invalid array size")
     values = tuple(None if field is None else element.decode(field) for field in fields)
     for length in reversed(lengths[1:] if values else ()):
         values = tuple(Array.of_elements(values[at : at + length]) for at in range(0, len(values), length))
-    return Array.of_elements(values)
+    array = Array.of_elements(values)
+    if bounds.count(1) == count or not values or keeps_former_result("the bounds of a binary value are ignored"):
+        return array
+    return array.with_bounds(*bounds)
 
 
 def read_fields(data: bytes, at: int, count: int) -> tuple[list[bytes | None], int]:

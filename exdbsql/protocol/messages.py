@@ -147,13 +147,13 @@ def decode(body: bytes | bytearray) -> list[Any]:
     return message
 
 
-def encode(message: list[Any], limit: int = DEFAULT_FRAME_LIMIT) -> bytes:
-    """A message as a frame.
+def encode(message: list[Any], limit: int = DEFAULT_FRAME_LIMIT, forms: int = codec.ALL_FORMS) -> bytes:
+    """A message as a frame, for a receiver that reads these `forms` of values.
 
     Raises:
         OperationalError: the message is longer than the other side takes (54000).
     """
-    body = codec.pack_for_client(message)
+    body = codec.pack_for_client(message, forms)
     if len(body) > limit:
         raise OperationalError(
             f"message of {len(body)} bytes exceeds the limit of {limit}",

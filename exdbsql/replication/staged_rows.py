@@ -60,7 +60,7 @@ class OutgoingRows:
             for store, writes in changes_of(transaction)
             if store.kind is REPLICATED and isinstance(writes, SpilledWrites)
         }
-        self.sent_rows, self._has_level_4 = 0, transaction._database.has_level_4
+        self.sent_rows, self._database = 0, transaction._database
         self.stage = b"", 0
         self._dictionary, self._snapshot = transaction.below, transaction.snapshot
         self._indexes = {store: store.functional_indexes for store in self.tables}
@@ -92,8 +92,9 @@ class OutgoingRows:
             keys, has_claims = KeyRange(), any(index.is_constraint for index in store.functional_indexes)
             begin_hashes(writes, store)
             for batch in writes.batches():
-                claims = IndexKeys(0, CostlyKeys().for_entry(store, batch).claimed) if has_claims else None
-                if claims is not None:
+                claims = None
+                if has_claims:
+                    claims = IndexKeys(0, CostlyKeys().for_entry(store, batch, self._database.has_level_5()).claimed)
                     add_hashes(writes, batch, claims)
                 are_new = (
                     keys.are_new
@@ -118,7 +119,7 @@ class OutgoingRows:
             writes.rejected.clear()  # Only this node has them, so they must not decide the entry (R2).
         tables = tuple(map(without_spilled_rows, write_set.tables))
         rest = WriteSet(write_set.snapshot_position, tables, write_set.read_set, write_set.waivers, write_set.stamp)
-        listed = [True] if are_few(self.tables.values()) and self._has_level_4() else []
+        listed = [True] if are_few(self.tables.values()) and self._database.has_level_4() else []
         return rest.to_bytes(), [[one, *keys, deletes, *listed] for one, (keys, deletes) in self._outlines.items()]
 
 

@@ -181,7 +181,7 @@ class RequestHandler:
         own = self._own_state()
         if own != self._told:
             message.append(own)
-        frame = messages.encode(message, self._frame_limit)
+        frame = messages.encode(message, self._frame_limit, self.forms)
         self._told = own
         return frame
 

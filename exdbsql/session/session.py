@@ -34,9 +34,11 @@ from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, D
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.notices import Notice
+from exdbsql.schema.values.array_bounds import Restriction
 from exdbsql.schema.values.date_style import DateStyle
 from exdbsql.schema.values.date_style import current as current_date_style
 from exdbsql.schema.values.object_names import Resolver
+from exdbsql.schema.versioning.overrides import in_startup_schema
 from exdbsql.session.commits import Committer
 from exdbsql.session.databases import CLOSE_WAIT_S, check_database_statement, chosen_database, require_unused
 from exdbsql.session.forecast import Forecast
@@ -133,7 +135,9 @@ class Session:
         block = TransactionBlock(database.engine, self.settings, locks, in_cluster=in_cluster)
         self.block: TransactionBlock = block
         block.early = None if database.replication is None else database.replication.log.early
-        guard = self._guard = ConcurrencyGuard(block, self.cancellation, in_cluster=in_cluster)
+        restriction = Restriction(database.engine.has_level_5, in_startup_schema(), self._notice_once)
+        self.restriction = restriction if restriction.is_startup or not restriction.has_level_5() else None
+        guard = self._guard = ConcurrencyGuard(block, self.cancellation, self.restriction, in_cluster=in_cluster)
         self.consistency: Consistency = Consistency(database, block, guard)
         plans = SessionPlans(database, self.settings, block, guard, self.notice)
         self.plans: SessionPlans = plans
@@ -502,6 +506,10 @@ class Session:
         self._database.watch.set(self.cancellation, limits)
         self.block.given_values.work_memory = memory_bytes
         self.history_bytes = memory_bytes if self._database.watch.budget is None else HISTORY_BYTES
+
+    def _notice_once(self, text: str) -> None:
+        if text not in self.notices[-KEPT_NOTICES:]:
+            self.notice(text)
 
     def notice(self, text: str, level: str = "") -> None:
         """Add a notice to the next result. `client_min_messages` filters by `level`, or else by the text's prefix."""

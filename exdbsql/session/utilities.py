@@ -28,6 +28,7 @@ from exdbsql.commands.utility import run_utility
 from exdbsql.common.result import Answer, Parameters, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, ProgrammingError
+from exdbsql.schema.values.array_bounds import with_restriction
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.session.commits import Committer
 from exdbsql.session.statement_timer import StatementTimer
@@ -153,8 +154,9 @@ class Utilities:
                 isinstance(statement, Listen) and statement.listens
             ):
                 self._check_held(len(sql))
-            if self._guard.date_style is not DEFAULT:
-                return self._guard.date_style.run(run_utility, self._session, statement)
+            style, restriction = self._guard.date_style, self._guard.restriction
+            if style is not DEFAULT or restriction is not None:
+                return style.run(partial(with_restriction, restriction, run_utility), self._session, statement)
             return run_utility(self._session, statement)
         except DefinitionsChanged:
             raise

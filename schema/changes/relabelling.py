@@ -5,6 +5,7 @@ added before its own, and must still be converted before it is used in the other
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
 from itertools import zip_longest
 from typing import Any
 
@@ -12,7 +13,6 @@ from exdbsql.schema.errors import DataError
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.values.array import Array
 
 
 def relabelled(sql_type: SqlType, value: Any, renamed: Mapping[str, str]) -> Any:
@@ -20,9 +20,7 @@ def relabelled(sql_type: SqlType, value: Any, renamed: Mapping[str, str]) -> Any
     if value is None:
         return None
     if sql_type.element is not None:
-        return Array(
-            relabelled(sql_type if isinstance(part, Array) else sql_type.element, part, renamed) for part in value
-        )
+        return value.map(partial(relabelled, sql_type.element, renamed=renamed))
     if isinstance(sql_type, Composite):
         shape = sql_type.shape
         if len(value) > len(shape.names):  # A step that drops fields renames none, so the names match.

@@ -180,7 +180,7 @@ def array_constructors(text: str) -> Iterator[tuple[tuple[int, int], str]]:
             is_followed = _constant_kind(cast) or cast.type.parts[-1] == "regnamespace"
             if is_followed and cast.type.is_array and isinstance(cast.operand, nodes.String):
                 token = next(scan(text, offset + cast.operand.start))
-                if names := parse_array(cast.operand.value, str):
+                if (names := parse_array(cast.operand.value, str)) and not names.explicit_bounds:
                     yield (token.start, token.end), _constructor(names)
                     if cast in unlabelled:
                         yield (unlabelled[cast], unlabelled[cast]), f" AS {cast.type.parts[-1]} "

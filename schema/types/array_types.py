@@ -8,6 +8,7 @@ from typing import Any
 
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.array_bounds import require_allowed
 from exdbsql.schema.values.array_text import format_array, parse_array
 from exdbsql.schema.values.conversion import Conversions, mismatch
 
@@ -23,7 +24,9 @@ def array_conversions(
         return of_sequence(value) if isinstance(value, nested) else coerce_element(value)
 
     def of_sequence(value: Any) -> Array:
-        return Array.of_elements(tuple(map(convert, yielding(value))))
+        if (lower := value.lower if type(value) is Array else 1) != 1:
+            require_allowed(lower)
+        return Array.of_elements(tuple(map(convert, yielding(value))), lower)
 
     def coerce(value: Any) -> Array | None:
         if value is None:
@@ -39,5 +42,6 @@ def array_conversions(
 
     guard = None
     if element.guard is not None and element.exact in (str, int):
-        guard = f"type({{v}}) is Array and all([{element.guard.format(v='element')} for element in {{v}}.elements])"
+        elements = f"all([{element.guard.format(v='element')} for element in {{v}}.elements])"
+        guard = f"type({{v}}) is Array and {{v}}.lower == 1 and {elements}"
     return Conversions(None, guard, coerce, parse, lambda value: format_array(value, element.format, delimiter))

@@ -22,6 +22,7 @@ extension Python class          bytes
 14        Record                field names and values as a msgpack array; only in results
 15        Record                its composite type, packed, and its values as a msgpack array
 16        TypedValue            the type's short name, a zero byte, PostgreSQL's binary format
+17        Array                 4, signed: a lower bound other than 1; then as 10
 ========= ===================== =====================================================================
 
 Multi-byte integers are big-endian. Extension numbers are never reused, because different versions share the format. A
@@ -71,12 +72,15 @@ INFINITE: Final = 13
 RECORD: Final = 14
 COMPOSITE: Final = 15
 TYPED_VALUE: Final = 16
+SHIFTED_ARRAY: Final = 17
 
 PLAIN_FORMS: Final = 0
 """A client that reads neither records nor typed values."""
 BASIC_FORMS: Final = 1
 """A client that reads records, and the typed values of `_BASIC_TYPES`."""
-ALL_FORMS: Final = 2
+TYPED_FORMS: Final = 2
+"""A client that reads all but the lower bounds of arrays. Like the former two, it gets only the elements."""
+ALL_FORMS: Final = 3
 _TEXT_TYPES: Final = ("point", "box")
 """Every client gets their text. The driver returns that anyway, and not every driver knows them."""
 _BASIC_TYPES: Final = frozenset(
@@ -194,6 +198,10 @@ def _extension(kind: int, data: bytes) -> Any:
     return _new_tuple(msgpack.ExtType, (kind, data))
 
 
+def _array_extension(elements: bytes, lower: int) -> Any:
+    return _new_tuple(_ExtType, (ARRAY, elements) if lower == 1 else (SHIFTED_ARRAY, _int32.pack(lower) + elements))
+
+
 def _extend(value: object) -> Any:
     """What msgpack calls for a value that it does not know."""
     if isinstance(value, Decimal):
@@ -241,7 +249,7 @@ def _extend_other(value: object) -> Any:
     if isinstance(value, Jsonb):
         return _extension(JSONB, str(value).encode())
     if isinstance(value, Array):
-        return _extension(ARRAY, pack(value.elements))
+        return _array_extension(pack(value.elements), value.lower)
     if isinstance(value, EnumValue):
         return _extension(ENUM_VALUE, pack([value.position, value.label]))
     if isinstance(value, ADDRESS_CLASSES):
@@ -263,11 +271,10 @@ def _extend_other(value: object) -> Any:
 def _extend_for_client(forms: int, value: object) -> Any:
     if isinstance(value, Decimal):
         return _new_tuple(msgpack.ExtType, (DECIMAL, str(value).encode()))
-    kind = type(value)
-    if kind is Record or kind is Array:
-        nested: Any = value
-        parts = nested.elements if kind is Array else [nested.names, nested.values]
-        return _extension(ARRAY if kind is Array else RECORD, pack_for_client(parts, forms))
+    if type(value) is Array:
+        return _array_extension(pack_for_client(value.elements, forms), value.lower if forms == ALL_FORMS else 1)
+    if type(value) is Record:
+        return _extension(RECORD, pack_for_client([value.names, value.values], forms))
     if isinstance(value, TypedValue) and value.type_name not in _BASIC_TYPES:
         return str(value) if forms == BASIC_FORMS or value.type_name in _TEXT_TYPES else _extend(value)
     return _extend(value)
@@ -344,11 +351,11 @@ def _restore_big_integer(data: bytes) -> int:
     return int.from_bytes(data, "big", signed=True)
 
 
-def _restore_array(data: bytes) -> Array:
+def _restore_array(data: bytes, lower: int = 1) -> Array:
     elements = unpack(data, None, use_list=False)
     if type(elements) is not tuple or any(isinstance(element, (tuple, dict)) for element in elements):
         raise ProtocolError("malformed array data")
-    return Array.of_elements(elements)
+    return Array.of_elements(elements, lower)
 
 
 def _restore_record(data: bytes) -> Record:
@@ -374,8 +381,7 @@ _client_packers: Final = {
     forms: Packers(default=extend, unicode_errors="surrogatepass")
     for forms, extend in (
         (PLAIN_FORMS, _extend_with_text_records),
-        (BASIC_FORMS, partial(_extend_for_client, BASIC_FORMS)),
-        (ALL_FORMS, partial(_extend_for_client, ALL_FORMS)),
+        *((forms, partial(_extend_for_client, forms)) for forms in (BASIC_FORMS, TYPED_FORMS, ALL_FORMS)),
     )
 }
 
@@ -390,6 +396,7 @@ _RESTORERS: Final = {
     BIG_INTEGER: _restore_big_integer,
     INTERVAL: lambda data: Interval(*_interval.unpack(data)),
     ARRAY: _restore_array,
+    SHIFTED_ARRAY: lambda data: _restore_array(data[_int32.size :], *_int32.unpack_from(data)),
     INET: Inet.from_bytes,
     RECORD: _restore_record,
     COMPOSITE: _restore_composite,

@@ -13,7 +13,7 @@ timestamp, timestamptz    microseconds since 1970
 uuid                      16 bytes
 jsonb                     bytes: the document in msgpack
 [enum, labels]            the position
-[array, form]             bytes: an array of the stored elements
+[array, form]             bytes: an array of the stored elements, if the lower bound is 1
 [composite, type, forms]  bytes: the row of the fields
 any                       an integer
 ========================= ========================================================================
@@ -199,7 +199,7 @@ def _enum_form(labels: Sequence[str]) -> _Form:
 def _array_form(element: _Form | None) -> _Form:
     return _Form(
         Array,
-        lambda value: pack(_encode_column(element, value.elements)),
+        lambda value: pack(_encode_column(element, value.elements)) if value.lower == 1 else _escaped(value),
         lambda data: Array.of_elements(tuple(_decode_column(element, unpacked(data)))),
     )
 

@@ -205,13 +205,13 @@ def serialized_size(value: Any) -> int:
     return _serialized_size((value,), None, {})
 
 
-def checked_array(elements: tuple[Any, ...]) -> Array:
+def checked_array(elements: tuple[Any, ...], lower: int = 1) -> Array:
     """An array of `elements`. Raises DataError 54000 if its serialized form is too large."""
     if _FIXED_WIDTH.issuperset(map(type, elements)):
         check_size(POINTER_BYTES * len(elements))
-        return Array.of_scalars(elements)
+        return Array.of_scalars(elements) if lower == 1 else Array.of_elements(elements, lower)
     check_size(_serialized_size(elements, None, {}))
-    return Array.of_elements(elements)
+    return Array.of_elements(elements, lower)
 
 
 def checked_document(root: Any, level: int = 0) -> Jsonb:

@@ -1,7 +1,7 @@
 """Parses and formats array literals such as ``{1,2,NULL}`` (PostgreSQL's manual, sections 8.15.2 and 8.15.6).
 
 Commas separate the elements. Double quotes and backslashes make characters literal. An unquoted element is trimmed, and
-an unquoted NULL in any letter case is NULL. Explicit bounds (``[1:3]={1,2,3}``) must start at 1.
+an unquoted NULL in any letter case is NULL. The bounds (``[0:2]={1,2,3}``) are printed unless all start at 1.
 """
 
 import re
@@ -9,10 +9,11 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, NotSupportedError, subscript_error
+from exdbsql.schema.errors import DataError, subscript_error
 from exdbsql.schema.memory.size_limits import checked_join
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.array import MAX_DIMENSIONS, Array, too_many_dimensions
+from exdbsql.schema.values.array_bounds import require_allowed
 from exdbsql.schema.values.conversion import shortened
 
 _BLANKS: Final = " \t\n\r\v\f"
@@ -49,12 +50,12 @@ def parse_array(text: str, parse_element: Callable[[str], Any], delimiter: str =
             for quoted, bare in _FLAT_ELEMENT.findall(text)
         ]
         return Array.of_elements(tuple(elements))
-    body, dimensions = _without_bounds(text)
+    body, spans = _without_bounds(text)
     reader = _Reader(body, text, parse_element)
     made = reader.whole()
-    if dimensions is not None and made.dimensions != dimensions:
+    if spans and made.dimensions != tuple(span.stop - span.start for span in spans):
         raise _malformed(text, "Specified array dimensions do not match array contents.")
-    return made
+    return made.with_bounds(*(span.start for span in spans)) if spans else made
 
 
 def _swapped(text: str, delimiter: str) -> str:
@@ -66,19 +67,17 @@ def _unescaped(text: str) -> str:
     return "".join(_ESCAPED.split(text)) if "\\" in text else text
 
 
-def _without_bounds(text: str) -> tuple[str, tuple[int, ...] | None]:
+def _without_bounds(text: str) -> tuple[str, list[range]]:
     found = _BOUNDS.match(text)
     if found is None:
-        return text, None
-    dimensions = []
-    for low, high in _BOUND.findall(found[1]):
-        first, last = int(low or 1), int(high)
-        if last < first:
-            raise subscript_error("upper bound cannot be less than lower bound")
-        if first != 1:
-            raise NotSupportedError("an array with a lower bound other than 1 is not supported")
-        dimensions.append(last)
-    return text[found.end() :], tuple(dimensions)
+        return text, []
+    spans = [range(int(low or 1), int(high) + 1) for low, high in _BOUND.findall(found[1])]
+    if len(spans) > MAX_DIMENSIONS:
+        raise too_many_dimensions(len(spans))
+    if not all(spans):
+        raise subscript_error("upper bound cannot be less than lower bound")
+    require_allowed(*(span.start for span in spans))
+    return text[found.end() :], spans
 
 
 def _malformed(text: str, detail: str) -> DataError:
@@ -158,13 +157,23 @@ def format_array(array: Array, format_element: Callable[[Any], str], delimiter: 
     """PostgreSQL's text of an array."""
     if delimiter != ",":
         return _swapped(format_array(array, lambda one: _swapped(format_element(one), delimiter)), delimiter)
+    text = _braced(array, format_element)
+    return f"{format_bounds(array)}={text}" if array.explicit_bounds else text
+
+
+def format_bounds(array: Array) -> str:
+    """The bounds of all dimensions, such as ``[0:1][1:3]``."""
+    return "".join(f"[{span.start}:{span.stop - 1}]" for span in array.subscripts)
+
+
+def _braced(array: Array, format_element: Callable[[Any], str]) -> str:
     return "{" + checked_join(",", (_format(element, format_element) for element in yielding(array.elements))) + "}"
 
 
 def _format(element: Any, format_element: Callable[[Any], str]) -> str:
     if element is None:
         return "NULL"
-    if isinstance(element, Array):
-        return format_array(element, format_element)
+    if type(element) is Array:
+        return _braced(element, format_element)
     text = format_element(element)
     return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"' if _MUST_QUOTE.search(text) else text

@@ -130,7 +130,7 @@ class Record(Sequence[Any]):
 
 def _unpadded(value: Any) -> Any:
     if isinstance(value, Array):
-        return Array.of_elements(tuple(map(_unpadded, value)))
+        return value.map(_unpadded)
     return value and value.rstrip(" ")
 
 

@@ -19,7 +19,7 @@ from typing import Final
 Stamp = tuple[tuple[str, ...], bytes]
 """The names of sources, and one digest of their versions."""
 
-RESULTS_VERSION: Final = 2
+RESULTS_VERSION: Final = 3
 """Raise this when a release corrects the result of an immutable function."""
 
 _ZONE_NAMES: Final = "zones"

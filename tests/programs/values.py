@@ -33,7 +33,7 @@ TYPES = {
     "bytea": lambda n: f"\\x{n:06x}",
     "jsonb": lambda n: f'{{"n": {n}, "tags": ["a", null]}}' if n % 3 else f"[{n}]",
     "integer[]": lambda n: f"{{{n},{n % 3}}}" if n else "{}",
-    "text[]": lambda n: f'{{{n},NULL,"a b"}}',
+    "text[]": lambda n: "[0:2]=" * (n % 12 == 7) + f'{{{n},NULL,"a b"}}',
     "inet": lambda n: f"10.0.{n // 256 % 256}.{n % 256}",
     "int4range": lambda n: f"[{n},{n + 2})",
     "tsvector": lambda n: f"w{n}:1 all:2",

@@ -62,7 +62,10 @@ _RULES: Final = {
 }
 """By type: the condition under which a value is shared, and its exact key."""
 _ENUM: Final = ("type({v}) is EnumValue", "({v}.label, {v}.position)")
-_ARRAY: Final = ("type({v}) is Array and len({v}.elements) <= 16 and (key := exact_key({v}.elements))", "key")
+_ARRAY: Final = (
+    "type({v}) is Array and {v}.lower == 1 and len({v}.elements) <= 16 and (key := exact_key({v}.elements))",
+    "key",
+)
 
 _NAMES: Final[dict[str, Any]] = {
     **{one.__name__: one for one in (Array, Decimal, EnumValue, Interval, Jsonb, UUID, date, datetime, time)},

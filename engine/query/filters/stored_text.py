@@ -30,6 +30,8 @@ def to_stored(condition: str, table: Table, dictionary: Dictionary) -> str:
 
     def labels(value: Any, kind: SqlType) -> str:
         if isinstance(value, Array):
+            if value.explicit_bounds:
+                raise refused("an array of enum values with a lower bound other than 1")
             return f"ARRAY[{', '.join(labels(one, kind) for one in value.elements)}]" if value else "'{}'"
         return "NULL" if value is None else ids.get(sql := constant_sql(value, kind), sql)
 

@@ -13,14 +13,6 @@ FUNCTIONS: Final = FunctionList()
 OPERATORS: Final = FunctionList()
 _add = FUNCTIONS.add
 _operator = OPERATORS.add
-FOR_VECTORS: Final = ("array_lower", "array_upper", "array_position", "generate_subscripts")
-"""The functions that return subscripts, which `from_zero` adjusts for the vectors of the catalogs."""
-
-
-def from_zero(result: int | list[tuple[int]] | None) -> int | list[tuple[int]] | None:
-    """A subscript, or rows of subscripts, counted from 0."""
-    return [(n - 1,) for (n,) in result] if isinstance(result, list) else result and result - 1
-
 
 _operator("||", (_ARRAY, _ARRAY), _ARRAY, a.array_cat, strict=False, nullable=True)
 _operator("||", (_ARRAY, _ELEMENT), _ARRAY, a.array_append, strict=False)
@@ -33,7 +25,7 @@ _add("array_append", (_ARRAY, _ELEMENT), _ARRAY, a.array_append, strict=False)
 _add("array_prepend", (_ELEMENT, _ARRAY), _ARRAY, a.array_prepend, strict=False)
 _add("array_cat", (_ARRAY, _ARRAY), _ARRAY, a.array_cat, strict=False, nullable=True)
 _add("array_length", (_ARRAY, INTEGER), INTEGER, a.array_length, nullable=True)
-_add("array_upper", (_ARRAY, INTEGER), INTEGER, a.array_length, nullable=True)
+_add("array_upper", (_ARRAY, INTEGER), INTEGER, a.array_upper, nullable=True)
 _add("array_lower", (_ARRAY, INTEGER), INTEGER, a.array_lower, nullable=True)
 _add("array_ndims", (_ARRAY,), INTEGER, a.array_ndims, nullable=True)
 _add("array_dims", (_ARRAY,), TEXT, a.array_dims, nullable=True)

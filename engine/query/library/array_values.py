@@ -1,19 +1,19 @@
-"""Array subscripting, assignment, searching, construction and unnesting (PostgreSQL's manual, sections 8.15 and 9.19).
+"""Array subscripting, searching, construction and unnesting (PostgreSQL's manual, sections 8.15 and 9.19).
 
-Lower bounds are always 1. An element that is NULL is None.
+An element that is NULL is None.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
+from itertools import zip_longest
 from math import prod
 from typing import Any, Final
 
 from exdbsql.engine.query.runtime.relations import quantified
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, NotSupportedError, subscript_error
+from exdbsql.schema.errors import DataError, subscript_error
 from exdbsql.schema.memory.size_limits import (
-    MAX_ELEMENTS,
     OBJECT_BYTES,
     SMALL,
     check_elements,
@@ -24,10 +24,13 @@ from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.types.value_size import checked_array, serialized_size
 from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.array_bounds import require_allowed
+from exdbsql.schema.values.array_text import format_bounds
 from exdbsql.schema.values.bytes_text import format_bytes
 
-_OMITTED: Final = -1
 _DEFAULT_BOUNDS: Final = Array()
+
+map_array: Final = Array.map
 
 
 def elements_of(array: Array | None) -> Sequence[Any]:
@@ -51,14 +54,18 @@ def element_at(array: Array, *indexes: int | None) -> Any:
     """``array[i][j]``; NULL outside, and where the dimensions differ."""
     found: Any = array
     for index in indexes:
-        if type(found) is not Array or index is None or not 1 <= index <= len(elements := found.elements):
+        if (
+            type(found) is not Array
+            or index is None
+            or not 0 <= (at := index - found.lower) < len(elements := found.elements)
+        ):
             return None
-        found = elements[index - 1]
+        found = elements[at]
     return None if type(found) is Array else found
 
 
 def sliced(array: Array, *bounds: tuple[int | None, int | None] | None) -> Array | None:
-    """``array[a:b][c:d]``; None in `bounds` for NULL."""
+    """``array[a:b][c:d]``; None in `bounds` for NULL. All lower bounds of the result are 1."""
     if array is None or None in bounds:
         return None
     if len(bounds) > len(array.dimensions):
@@ -68,12 +75,19 @@ def sliced(array: Array, *bounds: tuple[int | None, int | None] | None) -> Array
 
 def _sliced(array: Array, bounds: list[tuple[int | None, int | None]]) -> Array:
     low, high = bounds[0]
-    start = 0 if low is None else max(0, low - 1)
-    stop = len(array) if high is None else max(0, min(high, len(array)))
+    start = 0 if low is None else max(0, low - array.lower)
+    stop = len(array) if high is None else max(0, min(high - array.lower + 1, len(array)))
     found = array.elements[start:stop] if start < stop else ()
     if len(bounds) > 1:
         found = tuple(_sliced(inner, bounds[1:]) for inner in yielding(found))
-    return Array.of_elements(found)
+    return _from_one(found)
+
+
+def _from_one(elements: tuple[Any, ...]) -> Array:
+    if not elements or type(elements[0]) is not Array:
+        return Array.of_scalars(elements)
+    made = Array.of_elements(elements)
+    return made.with_bounds() if made.explicit_bounds else made
 
 
 def bounds(low: int | None, high: int | None) -> tuple[int | None, int | None] | None:
@@ -84,43 +98,6 @@ def bounds(low: int | None, high: int | None) -> tuple[int | None, int | None] |
 def open_bounds(low: int | None, high: int | None) -> tuple[int | None, int | None] | None:
     """The bounds of a slice that omits one. None if the other is NULL."""
     return None if low is None and high is None else (low, high)
-
-
-def assigned_element(array: Array | None, index: int | None, value: Any) -> Array:
-    """The array with one element replaced, as ``SET a[i] = value`` does it."""
-    if index is None:
-        raise DataError("array subscript in assignment must not be null", sqlstate="22004")
-    if array is not None and len(array.dimensions) > 1:
-        raise subscript_error("wrong number of array subscripts")
-    elements = list(array.elements) if array is not None else []
-    if index < 1 or index > MAX_ELEMENTS:
-        raise subscript_error("array subscript out of range", hint="array subscripts start at 1")
-    check_elements(index)
-    elements += [None] * (index - len(elements))
-    elements[index - 1] = value
-    return checked_array(tuple(elements))
-
-
-def assigned_slice(array: Array | None, low: int | None, high: int | None, values: Array | None) -> Array | None:
-    """The array with a slice replaced, as ``SET a[i:j] = values`` does it; a bound of -1 is the array's own."""
-    if values is None:
-        return array
-    if low is None or high is None:
-        raise DataError("array subscript in assignment must not be null", sqlstate="22004")
-    if max(len(a.dimensions) for a in (array or values, values)) > 1:
-        raise NotSupportedError("SET of a slice of an array of several dimensions is not supported")
-    elements = list(array.elements) if array is not None else []
-    start, stop = 1 if low == _OMITTED else low, len(elements) if high == _OMITTED else high
-    if start < 1 or stop > MAX_ELEMENTS or start > stop:
-        raise subscript_error(
-            "upper bound cannot be less than lower bound" if start > stop else "array subscript out of range"
-        )
-    if stop - start + 1 > len(values):
-        raise subscript_error("source array too small")
-    check_elements(stop)
-    elements += [None] * (stop - len(elements))
-    elements[start - 1 : stop] = values.elements[: stop - start + 1]
-    return checked_array(tuple(elements))
 
 
 def array_contains(left: Array, right: Array) -> bool:
@@ -142,22 +119,22 @@ def array_cat(left: Array | None, right: Array | None) -> Array | None:
         return right if not a else left
     check_elements(prod(a) + prod(b))
     if len(a) == len(b) + 1:
-        return checked_array((*left.elements, right))
+        return checked_array((*left.elements, right), left.lower)
     if len(b) == len(a) + 1:
-        return checked_array((left, *right.elements))
+        return checked_array((left, *right.elements), right.lower)
     if len(a) != len(b):
         raise subscript_error("cannot concatenate incompatible arrays")
-    return checked_array((*left.elements, *right.elements))
+    return checked_array((*left.elements, *right.elements), left.lower)
 
 
 def array_append(array: Array | None, element: Any) -> Array:
     """``array_append``."""
-    return checked_array((*(_one_dimension(array) if array is not None else ()), element))
+    return checked_array((element,)) if array is None else checked_array((*_one_dimension(array), element), array.lower)
 
 
 def array_prepend(element: Any, array: Array | None) -> Array:
     """``array_prepend``."""
-    return checked_array((element, *(_one_dimension(array) if array is not None else ())))
+    return checked_array((element,)) if array is None else checked_array((element, *_one_dimension(array)), array.lower)
 
 
 def _one_dimension(array: Array) -> tuple[Any, ...]:
@@ -174,7 +151,17 @@ def array_length(array: Array, dimension: int) -> int | None:
 
 def array_lower(array: Array, dimension: int) -> int | None:
     """``array_lower``."""
-    return 1 if 1 <= dimension <= len(array.dimensions) else None
+    return span.start if (span := _subscripts(array, dimension)) else None
+
+
+def array_upper(array: Array, dimension: int) -> int | None:
+    """``array_upper``."""
+    return span.stop - 1 if (span := _subscripts(array, dimension)) else None
+
+
+def _subscripts(array: Array, dimension: int) -> range:
+    spans = array.subscripts
+    return spans[dimension - 1] if 1 <= dimension <= len(spans) else range(0)
 
 
 def array_ndims(array: Array) -> int | None:
@@ -184,24 +171,24 @@ def array_ndims(array: Array) -> int | None:
 
 def array_dims(array: Array) -> str | None:
     """``array_dims``."""
-    return "".join(f"[1:{n}]" for n in array.dimensions) or None
+    return format_bounds(array) or None
 
 
 def cardinality(array: Array) -> int:
     """``cardinality``."""
-    return sum(1 for _ in array.flat())
+    return prod(array.dimensions or (0,))
 
 
-def array_position(array: Array | None, element: Any, start: int | None = 1) -> int | None:
+def array_position(array: Array | None, element: Any, start: int | None = -(2**31)) -> int | None:
     """``array_position``."""
     if array is None:
         return None
     if start is None:
         raise DataError("initial position must not be null", sqlstate="22004")
     elements = _searchable(array)
-    for i in yielding(range(max(0, start - 1), len(elements))):
+    for i in yielding(range(max(0, start - array.lower), len(elements))):
         if elements[i] == element and (elements[i] is None) == (element is None):
-            return i + 1
+            return i + array.lower
     return None
 
 
@@ -209,7 +196,7 @@ def array_positions(array: Array | None, element: Any) -> Array | None:
     """``array_positions``."""
     if array is None:
         return None
-    return Array.of_elements(tuple(i + 1 for i, e in enumerate(yielding(_searchable(array))) if e == element))
+    return Array.of_elements(tuple(i for i, e in enumerate(yielding(_searchable(array)), array.lower) if e == element))
 
 
 def _searchable(array: Array) -> tuple[Any, ...]:
@@ -225,7 +212,7 @@ def array_remove(array: Array | None, element: Any) -> Array | None:
     """``array_remove``."""
     if array is None:
         return None
-    return Array.of_elements(tuple(e for e in yielding(_searchable(array)) if e != element))
+    return Array.of_elements(tuple(e for e in yielding(_searchable(array)) if e != element), array.lower)
 
 
 def array_replace(array: Array | None, old: Any, new: Any) -> Array | None:
@@ -233,11 +220,11 @@ def array_replace(array: Array | None, old: Any, new: Any) -> Array | None:
     if array is None:
         return None
     elements = [array_replace(e, old, new) if isinstance(e, Array) else new if e == old else e for e in yielding(array)]
-    return checked_array(tuple(elements))
+    return checked_array(tuple(elements), array.lower)
 
 
 def array_fill(value: Any, lengths: Array | None, bounds: Array | None = _DEFAULT_BOUNDS) -> Array:
-    """``array_fill``; arrays begin at 1, other bounds are refused."""
+    """``array_fill``."""
     if lengths is None or bounds is None:
         raise DataError("dimension array or low bound array cannot be null", sqlstate="22004")
     if len(lengths.dimensions) > 1 or len(bounds.dimensions) > 1:
@@ -250,18 +237,17 @@ def array_fill(value: Any, lengths: Array | None, bounds: Array | None = _DEFAUL
             raise subscript_error(message, detail=detail)
         if any(n is None for n in bounds):
             raise DataError("dimension values cannot be null", sqlstate="22004")
-        if any(n != 1 for n in bounds):
-            raise NotSupportedError("array_fill with lower bounds other than 1 is not supported")
+        require_allowed(*bounds)
     if any(n is None for n in lengths):
         raise DataError("dimension values cannot be null", sqlstate="22004")
     made: Any = value
     total = 1
-    for n in reversed(lengths.elements):
+    for n, lower in reversed(list(zip_longest(lengths, bounds, fillvalue=1))):
         total *= n
         check_elements(n)
         check_elements(total)
         check_size(total * serialized_size(value))
-        made = Array.of_elements((made,) * n)
+        made = Array.of_elements((made,) * n, lower)
     return made if isinstance(made, Array) else Array()
 
 
@@ -269,7 +255,7 @@ def trim_array(array: Array, count: int) -> Array:
     """``trim_array``: without the last elements."""
     if not 0 <= count <= len(array):
         raise subscript_error(f"number of elements to trim must be between 0 and {len(array)}")
-    return Array.of_elements(array.elements[: len(array) - count])
+    return _from_one(array.elements[: len(array) - count])
 
 
 def array_to_string(array: Array | None, separator: str | None, null: str | None = None) -> str | None:
@@ -312,25 +298,13 @@ def unnest(array: Array) -> list[tuple[Any]]:
 
 def generate_subscripts(array: Array, dimension: int, reverse: bool = False) -> list[tuple[int]]:
     """``generate_subscripts``."""
-    rows = [(i,) for i in yielding(range(1, (array_length(array, dimension) or 0) + 1))]
+    rows = [(i,) for i in yielding(_subscripts(array, dimension))]
     return rows[::-1] if reverse else rows
 
 
 def with_ordinality(rows: Sequence[tuple[Any, ...]]) -> list[tuple[Any, ...]]:
     """Rows with their numbers, from 1."""
     return [(*row, i) for i, row in enumerate(yielding(rows), 1)]
-
-
-def map_array(array: Array, convert: Any) -> Array:
-    """An array of converted elements."""
-    return Array.of_elements(
-        tuple(
-            [
-                map_array(e, convert) if isinstance(e, Array) else None if e is None else convert(e)
-                for e in yielding(array.elements)
-            ]
-        )
-    )
 
 
 def array_agg(values: Sequence[Any]) -> Array | None:
@@ -341,47 +315,3 @@ def array_agg(values: Sequence[Any]) -> Array | None:
 def quantified_array(value: Any, array: Array | None, compare: Any, every: bool) -> bool | None:
     """Three-valued ``value op ANY (array)`` or ALL."""
     return None if array is None else quantified(value, array.flat(), compare, every)
-
-
-def assigned_cell(array: Array | None, value: Any, *indexes: int | None) -> Array | None:
-    """The result of ``SET a[i][j] = value``."""
-    if array and len(indexes) != len(array.dimensions):
-        raise subscript_error("wrong number of array subscripts")
-    bounds = (index and max(index, 0) for index in indexes for _ in range(2))
-    return assigned_block(array, Array.of_scalars((value,)), *bounds)
-
-
-def assigned_block(array: Array | None, values: Array | None, *bounds: Any) -> Array | None:
-    """The result of ``SET a[i:j][k:l] = values``. `bounds` has two for each dimension, with -1 for an omitted one.
-
-    A multidimensional array cannot grow, but an empty one takes the shape of the block.
-    """
-    if None in bounds:
-        raise DataError("array subscript in assignment must not be null", sqlstate="22004")
-    if values is None:
-        return array
-    if not array:
-        if set(bounds[::2]) != {1} or min(bounds) < 1:
-            raise subscript_error("the subscripts of an empty array must be given, and must start at 1")
-        array = array_fill(None, Array(bounds[1::2]))
-    if len(bounds) > 2 * len(array.dimensions):
-        raise subscript_error("wrong number of array subscripts")
-    given = iter(bounds)
-    spans = [_span(next(given, _OMITTED), next(given, _OMITTED), length) for length in array.dimensions]
-    if prod(map(len, spans)) > cardinality(values):
-        raise subscript_error("source array too small")
-    return checked_array(_replaced(array, spans, values.flat()).elements)
-
-
-def _span(low: int, high: int, length: int) -> range:
-    low, high = 1 if low == _OMITTED else low, length if high == _OMITTED else high
-    if not 1 <= low <= high <= length:
-        raise subscript_error("array subscript out of range")
-    return range(low - 1, high)
-
-
-def _replaced(array: Array, spans: Sequence[range], values: Iterator[Any]) -> Array:
-    elements = list(array.elements)
-    for at in yielding(spans[0]):
-        elements[at] = _replaced(elements[at], spans[1:], values) if spans[1:] else next(values)
-    return Array.of_elements(tuple(elements))

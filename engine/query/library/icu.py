@@ -3,14 +3,13 @@
 import ctypes
 import sys
 from ctypes import POINTER, c_char_p, c_int32, c_void_p
-from functools import cache
+from functools import cache, partial
 from typing import Any, Final
 
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.collations import ICU_SUFFIX, is_nondeterministic
-from exdbsql.schema.values.array import Array
 from exdbsql.schema.versioning.outside_data import icu_libraries
 
 _UTF16: Final = "utf-16-le" if sys.byteorder == "little" else "utf-16-be"
@@ -54,7 +53,7 @@ def collation_key(value: Any, collation: str) -> Any:
     A nondeterministic collation has no such ending.
     """
     if not isinstance(value, str):
-        return None if value is None else Array(collation_key(item, collation) for item in yielding(value))
+        return None if value is None else value.map(partial(collation_key, collation=collation))
     write = _function("ucol_getSortKey", c_int32, c_void_p, c_char_p, c_int32, c_char_p, c_int32)
     units = value.encode(_UTF16, "surrogatepass")
     size = 2 * len(units) + 16
@@ -77,7 +76,7 @@ def reversible_key(value: Any, collation: str) -> Any:
     if value is None or not is_nondeterministic(collation):
         return collation_key(value, collation)
     if not isinstance(value, str):
-        return Array(reversible_key(item, collation) for item in yielding(value))
+        return value.map(partial(reversible_key, collation=collation))
     key = _Key(collation_key(value, collation))
     key.value = value
     return key
@@ -86,7 +85,7 @@ def reversible_key(value: Any, collation: str) -> Any:
 def collation_value(key: Any, collation: str) -> Any:
     """Invert `reversible_key`."""
     if not isinstance(key, str):
-        return None if key is None else Array(collation_value(item, collation) for item in key)
+        return None if key is None else key.map(partial(collation_value, collation=collation))
     return key.value if isinstance(key, _Key) else key.partition("\0")[2]
 
 

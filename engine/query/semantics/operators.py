@@ -3,7 +3,6 @@
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from exdbsql.engine.query.functions.array_functions import FOR_VECTORS, from_zero
 from exdbsql.engine.query.functions.conversions import (
     apply_modifiers,
     can_assign,
@@ -25,7 +24,7 @@ from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import Resolved, resolve
 from exdbsql.engine.query.ir.expressions import Call, Compare, Const, Expr, Param, slots
 from exdbsql.engine.query.library.json_values import RawJson
-from exdbsql.engine.query.semantics import interval_operations
+from exdbsql.engine.query.semantics import interval_operations, vectors
 from exdbsql.engine.query.semantics.context import ASSIGN, COMPARE, OPERAND, STRICT, StatementContext
 from exdbsql.engine.query.semantics.labels import is_label
 from exdbsql.engine.query.semantics.padding_keys import REPLACE_ELEMENTS
@@ -150,6 +149,8 @@ def call_of(context: StatementContext, node: syntax.Node, found: Resolved, args:
     converted = []
     for arg, target in zip(args, found.args, strict=True):
         keeps_spaces = function.name == "octet_length" and arg.type is not None
+        if is_vector(arg.type):
+            arg = vectors.as_argument(function.name, arg)
         if target is not None and not keeps_spaces:
             arg = coerced(context, node, arg, target)
         if target is not None and is_padded(target) and function.name in _COMPARE_ELEMENTS:
@@ -162,8 +163,6 @@ def call_of(context: StatementContext, node: syntax.Node, found: Resolved, args:
             arg = embedded_json(arg)
         converted.append(resolved(context, node, arg, TEXT) if arg.type is None else arg)
     template, names = function.template, function.names
-    if function.name in FOR_VECTORS and is_vector(args[0].type):
-        template, names = f"from_zero({template})", (*names, ("from_zero", from_zero))
     if function.types_too:
         template = template.replace("(", "(types, ", 1)
         names = *names, ("types", tuple(arg.type for arg in converted))
@@ -398,7 +397,7 @@ def cast(context: StatementContext, node: syntax.Node, arg: Expr, target: SqlTyp
         except TypeError:
             raise context.error(node, f"cannot cast type {arg.type} to {target}", sqlstate.CANNOT_COERCE) from None
     if isinstance(source, CatalogType):
-        arg = retyped(arg, cast_result(source, target.unconstrained))
+        arg = vectors.cast_value(source, retyped(arg, cast_result(source, target.unconstrained)))
     return apply_modifiers(arg, target, explicit=True)
 
 

@@ -36,7 +36,7 @@ def of_arrays(keys: Array | None, values: Array | None) -> Hstore | None:
     texts = Array.of_scalars((None,) * len(keys)) if values is None else values
     if len(keys.dimensions) > 1 or len(texts.dimensions) > 1:
         raise subscript_error("wrong number of array subscripts")
-    if len(keys) != len(texts):
+    if values is not None and keys.subscripts != values.subscripts:
         raise subscript_error("arrays must have same bounds")
     return Hstore.of(zip(map(required_key, keys), texts, strict=True))
 

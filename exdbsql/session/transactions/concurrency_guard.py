@@ -19,7 +19,7 @@ from exdbsql.engine.query.codegen.function import with_exact_numerics
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InterfaceError, InternalError, OperationalError
 from exdbsql.schema.threads.decimal_context import SessionContext
-from exdbsql.schema.values import input_clock, object_names
+from exdbsql.schema.values import array_bounds, input_clock, object_names
 from exdbsql.schema.values.date_style import DEFAULT, DateStyle
 from exdbsql.schema.values.date_style import current as current_date_style
 from exdbsql.schema.values.numbers import numeric_overflow
@@ -35,15 +35,24 @@ class ConcurrencyGuard:
         redact: removes from an error what the session may not read.
         date_style: the DateStyle setting that applies during an operation.
         reentered_by: the thread whose routine is running a utility statement, or 0.
+        restriction: limits the lower bounds of new arrays.
 
     Args:
         block: the transaction block, which fails if an operation fails.
         in_cluster: whether the database has a cluster node, which waits for its callbacks.
     """
 
-    def __init__(self, block: TransactionBlock, running: Cancellation, *, in_cluster: bool) -> None:
+    def __init__(
+        self,
+        block: TransactionBlock,
+        running: Cancellation,
+        restriction: array_bounds.Restriction | None,
+        *,
+        in_cluster: bool,
+    ) -> None:
         self.running = running
         self.reentered_by = 0
+        self.restriction = restriction
         self._block = block
         self._object_names: object_names.ResolverSource = None
         self.use_date_style(DEFAULT)
@@ -98,6 +107,8 @@ class ConcurrencyGuard:
         variables.run(executing.set, self.running)
         variables.run(object_names.current.set, self._object_names)
         variables.run(input_clock.current.set, self._block.now)
+        if self.restriction is not None:
+            variables.run(array_bounds.current.set, self.restriction)
         if self.date_style is not current_date_style.get():
             variables.run(current_date_style.set, self.date_style)
         return variables.run(work, *arguments)
@@ -127,6 +138,7 @@ class ConcurrencyGuard:
         variables.run(executing.set, self.running)
         variables.run(object_names.current.set, self._object_names)
         variables.run(input_clock.current.set, self._block.now)
+        variables.run(array_bounds.current.set, self.restriction)
         self.in_own_context: Callable[..., Any] = variables.run
 
     def run_cancellable(self, work: Callable[..., Any], *arguments: Any) -> Any:

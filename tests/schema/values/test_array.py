@@ -8,9 +8,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import DataError, Error, ProgrammingError
+from exdbsql.schema.types import codec
 from exdbsql.schema.types import sql_types as t
+from exdbsql.schema.types.key_encoding import encode_key
+from exdbsql.schema.types.row_encoding import RowCodec
 from exdbsql.schema.types.sql_types import array_of
+from exdbsql.schema.types.type_names import parse_type
 from exdbsql.schema.values.array import Array
 
 INTS = array_of(t.INTEGER)
@@ -79,10 +83,32 @@ def test_shapes() -> None:
         INTS.coerce(deep)
 
 
-def test_lower_bounds_are_refused_where_they_mean_something() -> None:
-    assert INTS.parse("[1:2]={1,2}") == [1, 2]
-    with pytest.raises(NotSupportedError, match="lower bound"):
-        INTS.parse("[0:1]={1,2}")
+ASCENDING = [
+    *("{}", "[9:9]={1}", "[-1:0]={1,2}", "[0:1]={1,2}", "{1,2}", "[2:3]={1,2}"),
+    *("[0:0][5:6]={{1,2}}", "[1:1][0:1]={{1,2}}", "{{1,2}}", "[1:1][2:3]={{1,2}}", "[2:2][0:1]={{1,2}}"),
+    *("[0:1][1:1]={{1},{2}}", "{{1},{2}}", "[-5:-4]={1,3}"),
+]
+
+
+def test_lower_bounds_decide_the_order_last() -> None:
+    arrays = list(map(INTS.parse, ASCENDING))
+    assert sorted(arrays) == sorted(arrays, key=encode_key) == arrays
+    assert len(set(arrays)) == len(set(map(encode_key, arrays))) == len(arrays)
+
+
+@pytest.mark.parametrize("text", ASCENDING)
+@pytest.mark.parametrize("kind", [INTS, parse_type("numeric[]")])
+def test_lower_bounds_survive_each_encoding(text, kind) -> None:
+    array, rows = kind.parse(text), RowCodec([kind])
+    copies = [codec.unpack(codec.pack(array)), pickle.loads(pickle.dumps(array)), *rows.decode(rows.encode([array]))]
+    assert [kind.format(one) for one in (*copies, kind.coerce(array))] == [text] * 4
+
+
+@pytest.mark.parametrize("forms", [codec.PLAIN_FORMS, codec.BASIC_FORMS, codec.TYPED_FORMS])
+def test_released_clients_get_only_the_elements(forms) -> None:
+    array = Array([[1, 2]]).with_bounds(0, 5)
+    assert array == [[1, 2]]
+    assert codec.pack_for_client(array, forms) == codec.pack(Array([[1, 2]]))
 
 
 @given(st.lists(st.none() | st.text(), max_size=5))

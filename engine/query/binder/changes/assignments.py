@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import cached_property
-from itertools import takewhile
+from itertools import groupby, takewhile
 from typing import Any, NamedTuple
 
 from exdbsql.engine.query.binder.clause import ExpressionBinder
@@ -12,13 +12,8 @@ from exdbsql.engine.query.binder.definitions import bound_default
 from exdbsql.engine.query.binder.queries.select_list import expanded
 from exdbsql.engine.query.binder.scalars import records, rows, structures
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, null, python_call
-from exdbsql.engine.query.library.array_values import (
-    assigned_block,
-    assigned_cell,
-    assigned_element,
-    assigned_slice,
-    element_at,
-)
+from exdbsql.engine.query.library.array_assignment import assigned_element, assigned_slice
+from exdbsql.engine.query.library.array_values import element_at
 from exdbsql.engine.query.library.jsonb_subscripts import assigned_member
 from exdbsql.engine.query.library.record_values import with_field
 from exdbsql.engine.query.semantics import operators
@@ -93,10 +88,12 @@ class InsertedRows:
         """The type for each of `positions`."""
         types = [self._table.columns[position].type for position in self.positions]
         for i, column in enumerate(self._columns):
-            for step in column.path:
-                if isinstance(step, str):
-                    types[i] = dict(types[i].attributes or ()).get(step, types[i])
-                elif not step.is_slice:
+            for is_field, group in groupby(column.path, lambda step: isinstance(step, str)):
+                steps: list[Any] = list(group)
+                if is_field:
+                    for name in steps:
+                        types[i] = dict(types[i].attributes or ()).get(name, types[i])
+                elif not any(step.is_slice for step in steps):
                     types[i] = types[i].element or types[i]
         return types
 
@@ -221,15 +218,14 @@ def _assigned(
     if column.type.element is None:
         message = f"cannot subscript type {column.type} because it does not support subscripting"
         raise context.error(index, message, sqlstate.DATATYPE_MISMATCH)
-    if len(indexes) > 1:
-        return _assigned_in_dimensions(binder, column, indexes, old, value.expr)
-    if index.is_slice:
-        new = operators.assigned(context, node, value.expr, column.type, column.name)
-        return _assignment(assigned_slice, column.type, True, old, *structures.slice_bounds(binder, index), new)
-    assert index.upper is not None
-    at = operators.assigned(context, index, binder.bind(index.upper), INTEGER, "array subscript")
-    new = operators.assigned(context, node, value.expr, column.type.element, column.name)
-    return _assignment(assigned_element, column.type, False, old, at, new)
+    is_slice = any(index.is_slice for index in indexes)
+    args = [
+        operators.assigned(context, node, value.expr, column.type if is_slice else column.type.element, column.name)
+    ]
+    for index in indexes:  # Beside a slice, [j] means [1:j].
+        low, high = structures.slice_bounds(binder, index)
+        args += (low if index.is_slice else Const(INTEGER, False, 1), high) if is_slice else (high,)
+    return _assignment(assigned_slice if is_slice else assigned_element, column.type, is_slice, old, *args)
 
 
 def _assigned_below_field(
@@ -265,20 +261,6 @@ def _element(binder: ExpressionBinder, array: Expr, indexes: Sequence[Any]) -> E
         raise binder.context.error(indexes[0], message, sqlstate.DATATYPE_MISMATCH)
     args = (array, *(structures.slice_bounds(binder, index)[1] for index in indexes))
     return python_call(element_at, kind, True, "subscript", *args, strict=False)
-
-
-def _assigned_in_dimensions(
-    binder: ExpressionBinder, column: TableColumn, indexes: Sequence[syntax.Index], old: Expr, value: Expr
-) -> Expr:
-    """``c[i][j] = v`` or ``c[i:j][k:l] = v``. Beside a slice, ``[j]`` means ``[1:j]``."""
-    is_block = any(index.is_slice for index in indexes)
-    function, target = (assigned_block, column.type) if is_block else (assigned_cell, column.type.element)
-    assert target is not None
-    args = [old, operators.assigned(binder.context, indexes[0], value, target, column.name)]
-    for index in indexes:
-        low, high = structures.slice_bounds(binder, index)
-        args += (low if index.is_slice else Const(INTEGER, False, 1), high) if is_block else (high,)
-    return _assignment(function, column.type, True, *args)
 
 
 def _assignment(function: Callable[..., Any], result: SqlType, nullable: bool, *args: Expr) -> Expr:

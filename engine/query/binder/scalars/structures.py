@@ -8,13 +8,15 @@ from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, ScalarSubquery, python_call
 from exdbsql.engine.query.library import array_values as arrays
+from exdbsql.engine.query.library.array_assignment import OMITTED
 from exdbsql.engine.query.library.json_texts import is_json as text_is_json
 from exdbsql.engine.query.library.jsonb_reading import jsonb_path
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.alternatives import array_of_elements, element_type
+from exdbsql.engine.query.semantics.vectors import from_zero
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.catalog_types import is_vector
+from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.sql_types import (
     BOOLEAN,
     BYTEA,
@@ -61,7 +63,7 @@ def subscript(binder: ExpressionBinder, node: syntax.Subscript) -> Expr:
     if keyed := by_key(binder, arg, node.indexes):
         return keyed
     if arg.type == NAME and len(positions) == 1 and not has_slice:
-        return Call(CHAR, True, "subscript", "{0}[{1}:][:1]", (arg, _index(binder, positions[0], arg)))
+        return Call(CHAR, True, "subscript", "{0}[{1}:][:1]", (arg, _index(binder, positions[0])))
     if arg.type is None or arg.type.element is None:
         raise binder.context.error(
             node,
@@ -69,42 +71,40 @@ def subscript(binder: ExpressionBinder, node: syntax.Subscript) -> Expr:
             sqlstate.DATATYPE_MISMATCH,
         )
     if not has_slice:
-        indexes = [_index(binder, position, arg) for position in positions]
-        return python_call(arrays.element_at, arg.type.element, True, "subscript", arg, *indexes, strict=False)
+        indexes = [_index(binder, position) for position in positions]
+        return python_call(
+            arrays.element_at, arg.type.element, True, "subscript", from_zero(arg), *indexes, strict=False
+        )
     return _slice(binder, arg, node.indexes)
 
 
 def _slice(binder: ExpressionBinder, arg: Expr, indexes: Sequence[syntax.Index]) -> Expr:
-    args: list[Expr] = [arg]
+    args: list[Expr] = [from_zero(arg)]
     parts = []
     for index in indexes:
         ends = []
         for end in (index.lower if index.is_slice else syntax.Number(-1, "1"), index.upper):
             ends.append("None" if end is None else f"{{{len(args)}}}")
             if end is not None:
-                args.append(_index(binder, end, arg))
+                args.append(_index(binder, end))
         pair = f"({', '.join(ends)})"
         parts.append(("bounds", "open_bounds", "")[ends.count("None")] + pair)
     names = (("sliced", arrays.sliced), ("bounds", arrays.bounds), ("open_bounds", arrays.open_bounds))
     nullable = any(a.nullable for a in args)
-    return Call(
-        arg.type, nullable, "slice", f"sliced({{0}}, {', '.join(parts)})", tuple(args), strict=False, names=names
-    )
+    kind = arg.type.base if isinstance(arg.type, CatalogType) else arg.type
+    return Call(kind, nullable, "slice", f"sliced({{0}}, {', '.join(parts)})", tuple(args), strict=False, names=names)
 
 
 def slice_bounds(binder: ExpressionBinder, index: syntax.Index) -> tuple[Expr, Expr]:
-    """The bounds of ``[i:j]`` in an assignment; one that is left out is the array's own, which -1 stands for."""
+    """The bounds of ``[i:j]`` in an assignment."""
     low, high = (
-        Const(INTEGER, False, -1) if end is None else _index(binder, end) for end in (index.lower, index.upper)
+        Const(INTEGER, False, OMITTED) if end is None else _index(binder, end) for end in (index.lower, index.upper)
     )
     return low, high
 
 
-def _index(binder: ExpressionBinder, node: syntax.Expression, of: Expr | None = None) -> Expr:
-    index = operators.assigned(binder.context, node, binder.bind(node), INTEGER, "array subscript")
-    if of is None or not is_vector(of.type):
-        return index
-    return Call(INTEGER, index.nullable, "subscript", "({0} + 1)", (index,))
+def _index(binder: ExpressionBinder, node: syntax.Expression) -> Expr:
+    return operators.assigned(binder.context, node, binder.bind(node), INTEGER, "array subscript")
 
 
 def _member(binder: ExpressionBinder, arg: Expr, keys: Sequence[syntax.Expression]) -> Expr:
