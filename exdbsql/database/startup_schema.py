@@ -212,7 +212,9 @@ class _Script:
                 self._locate(error, statement)
                 raise
             for notice in self._session.take_notices():
-                log.info("start-up schema: %s", notice)
+                log.log(
+                    logging.WARNING if notice.startswith("WARNING") else logging.INFO, "start-up schema: %s", notice
+                )
         if self._session.transaction_state != IDLE:
             raise ProgrammingError(
                 "the schema ends without committing this transaction",
