@@ -38,6 +38,7 @@ from exdbsql.engine.txn.serializable import (
 )
 from exdbsql.engine.txn.serialized_read_set import serialize_reads
 from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.stream_events import guarded_values
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import waivers_of
 from exdbsql.engine.txn.write_set import WriteSet, write_set_of
@@ -217,6 +218,8 @@ class Database(EngineState):
         if transaction.emptied:
             reads = commits.with_replaced_tables(reads or {}, transaction)
         write_set = write_set_of(replicated, transaction.position, serialize_reads(reads) if reads else ())
+        if transaction.stream_events is not None:
+            write_set.read_set += guarded_values(transaction)
         if transaction.waivers:
             write_set.waivers = waivers_of(transaction, REPLICATED)
         prepared = PreparedCommit(write_set, local, local_reads)

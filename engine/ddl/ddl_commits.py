@@ -47,6 +47,7 @@ from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.engine.txn.serializable import SerializableTransaction, check_pending, check_reads, local_part
 from exdbsql.engine.txn.serialized_read_set import certify_reads, serialize_reads
 from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.stream_events import check_transient_values, guarded_values
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet, write_set_of
@@ -191,6 +192,8 @@ def _check_conflicts(
     """Check what the transaction has read and written against the committed tables, as they are before its DDL."""
     commits.check_replaced_tables(transaction)
     refuse_distributed_orphans(transaction)
+    if transaction.stream_events is not None:
+        check_transient_values(transaction, transaction.stream_events)
     check_triggers_known(transaction, catalog, database.dictionary)
     snapshot = transaction.snapshot
     for store, writes in changes:
@@ -258,7 +261,7 @@ def prepare_with_ddl(
     resolved = resolve(database, transaction, catalog)
     _check_growth(database, catalog, changes)
     reads = public_reads(catalog, transaction.reads) if isinstance(transaction, SerializableTransaction) else {}
-    guarded = serialize_reads(commits.with_replaced_tables(reads, transaction))
+    guarded = serialize_reads(commits.with_replaced_tables(reads, transaction)) + guarded_values(transaction)
     definitions = DefinitionChange(
         resolved,
         catalog.base,

@@ -178,7 +178,11 @@ def adopt(database: SchemaOwner, made: Dictionary, *, rows: Callable[[], None] |
 
 def _convert_node_local(database: SchemaOwner, schema_change: SchemaChange) -> None:
     """Add the LOCAL and DISTRIBUTED tables that keep their rows under another node's dictionary."""
-    own = [store for _, store in sorted(database.tables_by_id.items()) if store.kind is not TableKind.REPLICATED]
+    own = [
+        store
+        for one, store in sorted(database.tables_by_id.items())
+        if store.kind is not TableKind.REPLICATED and one not in SYSTEM_TABLES
+    ]
     found, doubtful = successors(own, database.dictionary, schema_change.made, database.head[0] + 1)
     database.on_doubtful_rows(database.dictionary, doubtful)
     for table_id, (former, store, match) in found.items():

@@ -37,6 +37,7 @@ from exdbsql.schema.errors import ConflictError, OperationalError
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import apply_delta
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.system_tables import EVENT_TABLES
 from exdbsql.schema.model.table import REPLICATED, TableKind
 from exdbsql.schema.threads.decimal_context import in_own_context
 from exdbsql.schema.threads.preemption import give_way
@@ -184,7 +185,7 @@ class _Preparation:
         changes, written = {}, self._written
         for table in self._outline.tables:
             store = tables.stores.get(tables.ids.get(table.table_id, table.table_id))
-            if store and table.table_id in written:
+            if store and table.table_id in written and table.table_id not in EVENT_TABLES:
                 if store.shape != table.shape:
                     raise constraints.missing_table_conflict(store.name)
                 changes[store] = written[table.table_id]

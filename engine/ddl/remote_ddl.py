@@ -28,7 +28,7 @@ def must_follow(txn: Transaction) -> bool:
         database.own_ddl_at <= txn.snapshot < database.altered_at
         and txn.isolation == READ_COMMITTED
         and database.in_cluster
-        and not (txn.catalog or txn.emptied or txn.waivers)
+        and not (txn.catalog or txn.emptied or txn.waivers or (txn.stream_events and txn.stream_events.tables))
         and any(_is_altered(one.store, txn.snapshot) for one in txn.overlays)
     )
 

@@ -1,6 +1,6 @@
 """Copies segments between the nodes of a cluster, to fill the gap that catching up from a snapshot leaves.
 
-The requests are ``["find", cluster, log index]`` and ``["read", run, file name, start, stop]``.
+The requests are ``["find", cluster, stream position]`` and ``["read", run, file name, start, stop]``.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -15,9 +15,9 @@ PIECE_BYTES: Final = 512 << 10
 
 
 def answer(history: History, applied: int, request: Sequence[Any]) -> Any:
-    """Serve a request. `applied` is a log index that this node had applied before the call.
+    """Serve a request. `applied` is a stream position that this node had applied before the call.
 
-    "find" describes a segment with the commits after an index: its run, name and size, and the index that it covers.
+    "find" describes a segment with the commits after a position: its run, name and size, and the position that it covers.
     The result is None if this node will never have them, and empty if it does not have them yet.
     """
     place, own = history.place, history.segments()
@@ -26,8 +26,9 @@ def answer(history: History, applied: int, request: Sequence[Any]) -> Any:
         case ["find", str(cluster), int(after)]:
             for one in segments:
                 is_open = one in own[-1:] and history.is_live(one.run)
-                covered = max(one.end.entry, applied if is_open and one.end.entry == place.position.entry else 0)
-                if str(one.cluster) == cluster and one.start.entry <= after and (after < covered or is_open):
+                start, end = one.stream_start(of_node=False), one.stream_end(of_node=False)
+                covered = max(end, applied if is_open and one.end.entry == place.position.entry else 0)
+                if str(one.cluster) == cluster and start <= after and (after < covered or is_open):
                     return [one.run, one.path.name, one.size, covered] if after < covered else []
             return [] if applied <= after or (history.is_live(place.run) and not own) else None
         case ["read", str(run), str(name), int(start), int(stop)]:
@@ -47,7 +48,7 @@ def _read(found: list[Segment], start: int, stop: int) -> bytes:
 
 
 def copy_after(history: History, after: int, ask: Callable[[list[Any]], Any]) -> bool:
-    """Copy a peer's segment with the commits after a log index, if it has one and the limit allows. Errors are raised."""
+    """Copy a peer's segment with the commits after a position, if it has one and the limit allows. Errors are raised."""
     if not (found := ask(["find", str(history.place.cluster), after])):
         return False
     (run, name, size, covered), files = found, history.files

@@ -11,10 +11,13 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import NEWEST, Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.schema.model.system_tables import EVENT_TABLES
 from exdbsql.schema.types.codec import pack
 
 SMALL_ROWS: Final = 1000
 _PART_BYTES: Final = 2 << 20
+_SAMPLED_ROWS: Final = 16
+_KEY_BYTES: Final = 8
 
 Batch: TypeAlias = tuple[Sequence[Key], Sequence[Row | None], Sequence[Any]]
 """Keys, their new rows, and their dots if they belong to a large exchange."""
@@ -33,18 +36,31 @@ NO_DDL: Final = Ddl(lambda: [b"", b"", (), ()], {})
 
 
 class TableChanges(NamedTuple):
-    """The writes of a large commit to a table, in a form that later commits do not change."""
+    """The writes of a large commit to a table, in a form that later commits do not change. See `size_of`."""
 
     store: StoredTable
     name: str
     batches: Iterable[Batch]
+    size: int
     origins: Mapping[Key, Any] | None = None
 
 
 def frozen(store: StoredTable, writes: Writes) -> TableChanges:
     """Preserve writes before they are applied, because their table may take them over."""
     kept = writes.frozen() if type(writes) is SpilledWrites else dict(writes)
-    return TableChanges(store, store.name, _batches(kept), getattr(writes, "origins", None))
+    return TableChanges(store, store.name, _batches(kept), size_of(store, kept), getattr(writes, "origins", None))
+
+
+def size_of(store: StoredTable, writes: Writes) -> int:
+    """Estimate the bytes of some writes. The result is at least the number of changes that the stream makes of them."""
+    if type(writes) is SpilledWrites:
+        size = writes.size
+    elif store.definition.id in EVENT_TABLES:  # One event can have many changes, so a sample would not do.
+        size = sum(len(row[-1]) for row in writes.values() if row)
+    else:
+        step = len(writes) // _SAMPLED_ROWS + 1
+        size = step * sum(len(pack(row)) for row in islice(writes.values(), 0, None, step))
+    return size + _KEY_BYTES * len(writes)
 
 
 def _batches(writes: Writes) -> Iterator[Batch]:
@@ -54,8 +70,8 @@ def _batches(writes: Writes) -> Iterator[Batch]:
             yield some, list(islice(rows, SMALL_ROWS)), ()
 
 
-def small_commit(head: list[Any], changes: LoggedChanges) -> bytes | None:
-    """Encode a commit without DDL before it is applied, or return None if it is large."""
+def small_commit(changes: LoggedChanges) -> list[Any] | None:
+    """Return the fields of a `Commit` from `ddl` on, or None if it is large. It has no DDL, and is not applied yet."""
     tables, parts, room = [], [], SMALL_ROWS
     for store, writes in changes:
         room -= (count := len(writes))
@@ -65,13 +81,13 @@ def small_commit(head: list[Any], changes: LoggedChanges) -> bytes | None:
         old = [store.newest(keys[0])] if count == 1 else store.get_many(keys, NEWEST)
         tables.append(_counted([table_id, store.name, 0, 0, 0], rows, old))
         parts.append((table_id, keys, rows, old, _origins(getattr(writes, "origins", None), keys), ()))
-    return framed(COMMIT, pack([*head, *NO_DDL.encode(), tables, pack(parts)]))
+    return [*NO_DDL.encode(), tables, pack(parts)]
 
 
 def large_commit(head: list[Any], ddl: Ddl, changes: Iterable[TableChanges], snapshot: int) -> Iterator[bytes]:
     """Yield the frames of the commit that follows `snapshot`."""
     tables = []
-    for store, name, batches, origins in changes:
+    for store, name, batches, _, origins in changes:
         table_id, old_rows, step = store.definition.id, ddl.old_rows.get(store, store.get_many), 1
         tables.append(counts := [table_id, name, 0, 0, 0])
         for batch in batches:

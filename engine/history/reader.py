@@ -18,12 +18,12 @@ class HistoryGapError(Exception):
 
 
 class Reader:
-    """Follows the replicated commits of a `cluster` by their log index, or all commits of a `run` by their number.
+    """Follows the replicated commits of a `cluster`, or all commits of a `run`, by their stream positions.
 
     It needs no lock. An entry may have node-local rows, also those of another node.
 
     Attributes:
-        reached: the index or number up to which the commits have been yielded.
+        reached: the position up to which the commits have been yielded.
     """
 
     _definitions: Dictionary
@@ -51,7 +51,7 @@ class Reader:
                 raise io_error(segment.path, problem) from problem
 
     def first_gap(self) -> int | None:
-        """Return the index or number after which `read` would meet a gap, or None. This reads no file."""
+        """Return the position after which `read` would meet a gap, or None. This reads no file."""
         probe = Reader(self._history, self.reached, cluster=self._cluster, run=self._run)
         try:
             list(probe._segments())
@@ -59,11 +59,8 @@ class Reader:
             return probe.reached
         return None
 
-    def _of(self, position: Position) -> int:
-        return position.number if self._run else position.entry
-
     def _start(self, segment: Segment) -> int:
-        return segment.follows if self._run else segment.start.entry
+        return segment.stream_start(of_node=bool(self._run))
 
     def _segments(self) -> Iterator[Segment]:
         history = self._history
@@ -75,9 +72,9 @@ class Reader:
             if (one.run == self._run if self._run else one.cluster == self._cluster)
         ]
         for segment in sorted(known, key=self._start):
-            if self._start(segment) <= self.reached < self._of(segment.end):
+            if self._start(segment) <= self.reached < (end := segment.stream_end(of_node=bool(self._run))):
                 yield segment
-                self.reached = self._of(segment.end)
+                self.reached = end
         if is_unwritten and (place.run == self._run if self._run else place.cluster == self._cluster):
             return
         if not any(one in known and history.is_live(one.run) and self._start(one) <= self.reached for one in own[-1:]):
@@ -91,8 +88,9 @@ class Reader:
             if commit.delta:
                 self._definitions = definitions_after(self._definitions, commit)
             self._offset = commit.end
-            if (self._run or commit.is_entry) and self._of(commit.position) > self.reached:
-                self.reached = self._of(commit.position)
+            position = commit.position.in_stream(commit.weights, of_node=bool(self._run))
+            if (self._run or commit.is_entry) and position > self.reached:
+                self.reached = position
                 yield commit, self._definitions
 
 

@@ -28,8 +28,9 @@ from typing import Any, Final, Protocol, TypeAlias
 from weakref import proxy
 
 from exdbsql.engine.history.encoding import NO_DDL, SMALL_ROWS, Ddl, TableChanges, frozen, large_commit, small_commit
-from exdbsql.engine.history.records import Position
+from exdbsql.engine.history.records import COMMIT, Position, framed
 from exdbsql.engine.history.segments import Mark, Segment, SegmentFiles
+from exdbsql.engine.history.weights import LSN_SHIFT, LogWeights, Weights
 from exdbsql.engine.history.writer import MOST_QUEUED_BYTES, Item, Owner, Writer
 from exdbsql.engine.log.redo import LoggedChanges, LoggedDatabase, Merge, dots_to_wire, merges_to_wire
 from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
@@ -53,6 +54,8 @@ RETRY_S: Final = 5.0
 _ROW_BYTES, _LEAST_BYTES, _MOST_BYTES = 200, 64 << 10, 2 << 20
 """What a large commit counts as in the queue. The upper bound keeps a few huge commits from causing a gap."""
 _UNDELAYED_ROWS: Final = 16
+_BOUNDARY_LSNS: Final = 8
+"""The room that the start and the end of a transaction need in the change stream."""
 
 Stamp: TypeAlias = tuple[int, str]
 """The time of a commit in microseconds, and its role."""
@@ -76,10 +79,13 @@ class History:
 
     Attributes:
         place: the mark after the last commit.
+        log_weights: the cluster's weights. They are counted also while nothing is recorded.
+        followed: the databases that slots follow, each with whether the slot is this node's or else the cluster's.
         limit_bytes: beyond this size, the oldest segments are deleted even if they are needed.
         cluster_id: returns the ID of the node's cluster, or 0 if it is not known.
         on_start: called when a run begins or continues.
         entry_stamp: that of the entry that is being applied. The entries of the database itself have none.
+        event_key: the key for the events of that entry, or b"".
         logged_stamp: in recovery, that of the next record, if the files lack its commit.
         announced: the commit between `announce` and `add`.
         missed: an announced commit that an interrupt has kept from `add`.
@@ -88,6 +94,8 @@ class History:
     def __init__(self, database: RecordedDatabase) -> None:
         self.is_recording = self._is_recovering = self._is_ready = self._has_unused_stamp = False
         self.place = Mark("", 0, Position(0, 0), 0)
+        self.log_weights, self.event_key = LogWeights(), b""
+        self.followed: frozenset[tuple[str, bool]] = frozenset()
         self.limit_bytes = LIMIT_BYTES
         self.cluster_id: Callable[[], int] = int
         self.on_start: Callable[[], object] = bool
@@ -151,6 +159,10 @@ class History:
         self._sequences = {}  # A backup has exact positions, which may differ from the recorded ones.
         return self.place
 
+    def applied(self) -> int:
+        """The cluster's stream position on this node. This needs no lock."""
+        return self.log_weights.position(self._database.head[1])
+
     def segments(self) -> tuple[Segment, ...]:
         """The node's own segments in order. This needs no lock."""
         return self.files.own
@@ -191,7 +203,10 @@ class History:
             if index < entry or self._cluster() != self.place.cluster:
                 self._begin_run(index)
             else:
-                self._begin_segment(self.place._replace(position=Position(index, serial + 1), time_us=self._now()))
+                weights = self.place.weights._replace(cluster=self.log_weights.through(index))
+                self._begin_segment(
+                    Mark(self.place.run, self.place.cluster, Position(index, serial + 1), self._now(), weights)
+                )
 
     def _cluster(self) -> int:
         return (self.cluster_id() or self.place.cluster) if self._database.in_cluster else 0
@@ -211,9 +226,10 @@ class History:
 
     def _begin_run(self, index: int | None = None) -> None:
         index, now = self._database.head[1] if index is None else index, self._database.clock_us()
-        position = Position(index, max(now, self.place.position.number + 2))  # No stamp continues the former run.
+        serial = max(now, self.place.stream_position(of_node=True) + 2)  # No stamp continues the former run.
+        weights = Weights(cluster=self.log_weights.through(index))
         self.is_recording, self.missed = True, None
-        self._begin_segment(Mark(os.urandom(8).hex(), self._cluster(), position, now))
+        self._begin_segment(Mark(os.urandom(8).hex(), self._cluster(), Position(index, serial), now, weights))
 
     def _begin_segment(self, place: Mark) -> None:
         self.place, self._sequences, self._moved_since_entry = place, {}, {}
@@ -274,13 +290,17 @@ class History:
                 self._replayed_head[-1] = pack([dots_to_wire(self._database, dots), ()])
             self._replayed_head = []
             return kept if self.announce_local(role) else None
-        run, cluster, (entry, serial), time_us = self.place
+        run, cluster, (entry, serial), time_us, weights = self.place
         if index <= entry:  # It was recorded before a restart.
             return None
         now_us = self._commit_time()
         if stamp is not None:
             time_us, role = max(time_us, min(stamp[0], now_us)), stamp[1]
-        self.announced = Mark(run, cluster, Position(index, serial), time_us), True, (min(time_us, now_us), role)
+        self.announced = (
+            Mark(run, cluster, Position(index, serial), time_us, weights),
+            True,
+            (min(time_us, now_us), role),
+        )
         return kept
 
     def announce_local(self, role: str = "") -> bool:
@@ -289,11 +309,11 @@ class History:
         self.announced = self.logged_stamp = None
         if stamp is None or not self.is_recording:
             return False
-        run, cluster, (entry, serial), time_us = self.place
+        run, cluster, (entry, serial), time_us, weights = self.place
         if (redo := self._database.redo) is not None:
             self._has_unused_stamp = True
             redo.stamp(serial + 1, *stamp)
-        self.announced = Mark(run, cluster, Position(entry, serial + 1), max(time_us, stamp[0])), False, stamp
+        self.announced = Mark(run, cluster, Position(entry, serial + 1), max(time_us, stamp[0]), weights), False, stamp
         return True
 
     def add(
@@ -315,7 +335,8 @@ class History:
                 versions = pack([dots_to_wire(self._database, dots), merges_to_wire(merges)]) if dots or merges else b""
                 head = [[*mark.position], is_entry, *stamp, self._moved_sequences(is_entry), versions]
                 self._replayed_head = head if self._is_recovering and is_entry and dots else []
-                writer.put(self._item(mark, head, changes, incoming))
+                writer.put(item := self._item(mark, head, changes, incoming))
+                mark = item.mark
         except Exception as problem:  # noqa: BLE001 - the commit must take effect without its history
             writer.fail(mark.run, problem)
         self.place, self.announced = mark, None
@@ -323,12 +344,29 @@ class History:
 
     def _item(self, mark: Mark, head: list[Any], changes: LoggedChanges, incoming: Sequence[TableChanges]) -> Item:
         database = self._database
-        if self._ddl is NO_DDL and not (incoming or self._replayed_head) and (frame := small_commit(head, changes)):
+        if self._ddl is NO_DDL and not (incoming or self._replayed_head) and (rest := small_commit(changes)):
+            mark = self._weighed(mark, head, len(rest[-1]))
+            frame = framed(COMMIT, pack(head + rest))
             return Item(mark, database.dictionary, (frame,), len(frame))
-        tables, reader = incoming or [frozen(*one) for one in changes], database.begin(read_only=True)
+        tables = incoming or [frozen(*one) for one in changes]
+        most_truncations = 0 if self._ddl is NO_DDL else len(database.dictionary.tables)
+        mark = self._weighed(mark, head, sum(one.size for one in tables) + most_truncations)
+        reader = database.begin(read_only=True)
         frames = large_commit(head, self._ddl, tables, reader.snapshot)
         size = min(_LEAST_BYTES + _ROW_BYTES * sum(len(writes) for _, writes in changes), _MOST_BYTES)
         return Item(mark, database.dictionary, frames, size, reader.end)
+
+    def _weighed(self, mark: Mark, head: list[Any], size: int) -> Mark:
+        """Add the weights of a commit with so many bytes to its head, and return its mark with them."""
+        (cluster, node), is_entry = mark.weights, head[1]
+        if not (node or self._database.has_level_5()):  # Recovery can replay a commit before it knows the level.
+            return mark
+        of_entry, of_node = 0, size + _BOUNDARY_LSNS >> LSN_SHIFT
+        if is_entry:
+            cluster = self.log_weights.through(mark.position.entry)
+            of_entry = cluster - self.log_weights.through(self._database.head[1])
+        head[0] += cluster, node + of_node, of_entry, of_node, self.event_key if is_entry else b""
+        return Mark(mark.run, mark.cluster, mark.position, mark.time_us, Weights(cluster, node + of_node))
 
     def _moved_sequences(self, is_entry: bool) -> list[tuple[int, int]]:
         """An entry repeats the moves of node-local commits, because some readers take only entries."""
@@ -362,7 +400,7 @@ class History:
         self.files.open(folder := data_folder.absolute() / FOLDER)
         self.limit_bytes = _stored_limit(folder)
         for last in self.files.own[-1:]:
-            self.place = Mark(last.run, last.cluster, last.end, last.end_us)
+            self.place = Mark(last.run, last.cluster, last.end, last.end_us, last.end_weights)
         if os.path.exists(folder / ARCHIVE):
             self._readers[ARCHIVE] = None
 

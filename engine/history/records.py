@@ -1,7 +1,8 @@
 """The format of commits in the history and in the archive.
 
 A frame has a kind, a length, a CRC-32 of these and of its data, and the data. A commit is any number of PART frames and
-one COMMIT frame. The parts of a small commit are inside its COMMIT frame.
+one COMMIT frame. The parts of a small commit are inside its COMMIT frame. From feature level 5, the position in that
+frame is followed by the `weights`, the `own_weights` and the `event_key`.
 """
 
 import zlib
@@ -9,14 +10,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from struct import Struct
 from typing import IO, Any, Final, NamedTuple
 
+from exdbsql.engine.history.weights import NO_WEIGHTS, Weights
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.types.codec import unpack_tuples
-
-LSN_SHIFT: Final = 8
-"""An LSN is an index or a number shifted by so many bits, which leaves room for the messages within a commit."""
 
 HEADER, PART, COMMIT = b"H", b"P", b"C"
 _FRAME: Final = Struct(">cII")
@@ -37,6 +36,10 @@ class Position(NamedTuple):
     def number(self) -> int:
         """Grows with each commit of one node."""
         return self.entry + self.serial
+
+    def in_stream(self, weights: Weights, *, of_node: bool) -> int:
+        """The stream position (:mod:`.weights`) for a slot of the node, or else of the cluster."""
+        return self.number + weights.node if of_node else self.entry + weights.cluster
 
 
 class Part(NamedTuple):
@@ -69,6 +72,9 @@ class Commit(NamedTuple):
         emptied_rows: their stored names, and the numbers of rows that they had.
         tables: the ID, the stored name, and the numbers of inserted, updated and deleted rows.
         start, end: its offsets in `file`.
+        weights: the sums through it.
+        own_weights: its share of them, or None below feature level 5.
+        event_key: decrypts its replicated events (:mod:`exdbsql.engine.txn.stream_events`).
     """
 
     position: Position
@@ -86,6 +92,9 @@ class Commit(NamedTuple):
     file: IO[bytes]
     start: int
     end: int
+    weights: Weights
+    own_weights: Weights | None
+    event_key: bytes
 
     def parts(self) -> Iterator[Part]:
         """Yield the changes, table by table. The file must still be open."""
@@ -131,8 +140,9 @@ def read_commits(file: IO[bytes], start: int = 0, stop: int | None = None) -> It
     stop = file.seek(0, 2) if stop is None else stop
     for kind, data, end in read_frames(file, start, stop):
         if kind == COMMIT:
-            position, *fields = unpack_tuples(data)
-            yield Commit._make((Position(*position), *fields, file, start, end))
+            (entry, serial, *more), *fields = unpack_tuples(data)
+            stream = (Weights(*more[:2]), Weights(*more[2:4]), more[4]) if more else (NO_WEIGHTS, None, b"")
+            yield Commit._make((Position(entry, serial), *fields, file, start, end, *stream))
             start = end
     if start != stop:
         raise _damaged(file, start)

@@ -3,7 +3,7 @@
 ::
 
     000000000007.segment    two HEADER frames, with its place and with the definitions there, and then commits
-    000000004711-90.copy    a segment of another node, which has the replicated commits after index 90 up to 4711
+    000000004711-90.copy    a segment of another node, with the replicated commits after stream position 90 up to 4711
     archived                if it exists, the history continues while the database is opened without its archive
     limit                   the limit in bytes, which applies after a restart until another is set
 """
@@ -18,6 +18,7 @@ from tempfile import mkdtemp
 from typing import IO, Final, NamedTuple
 
 from exdbsql.engine.history.records import HEADER, Position, framed, read_commits, read_frames
+from exdbsql.engine.history.weights import NO_WEIGHTS, Weights
 from exdbsql.engine.log import lock_file
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import Error
@@ -36,6 +37,11 @@ class Mark(NamedTuple):
     cluster: int
     position: Position
     time_us: int
+    weights: Weights = NO_WEIGHTS
+
+    def stream_position(self, *, of_node: bool) -> int:
+        """See `Position.in_stream`."""
+        return self.position.in_stream(self.weights, of_node=of_node)
 
 
 class Segment(NamedTuple):
@@ -57,6 +63,16 @@ class Segment(NamedTuple):
     end_us: int
     body: int
     size: int
+    start_weights: Weights
+    end_weights: Weights
+
+    def stream_start(self, *, of_node: bool) -> int:
+        """The stream position after which it has all commits of the node, or else of the cluster."""
+        return self.follows + self.start_weights.node if of_node else self.start.entry + self.start_weights.cluster
+
+    def stream_end(self, *, of_node: bool) -> int:
+        """The stream position through which it has them."""
+        return self.end.in_stream(self.end_weights, of_node=of_node)
 
     @property
     def skips(self) -> bool:
@@ -135,6 +151,7 @@ class SegmentFiles:
         if last is not None and last.run == mark.run:
             follows = last.end.number
         place = [FORMAT, mark.run, f"{mark.cluster:x}", node, follows, *mark.position, mark.time_us]
+        place += mark.weights if any(mark.weights) else ()
         frames = [framed(HEADER, pack(one)) for one in (place, dictionary_to_wire(definitions))]
         number = 1 if last is None else int(last.path.stem) + 1
         self.own += (_read_header(self.create(f"{number:012d}.segment", frames)),)
@@ -151,7 +168,8 @@ class SegmentFiles:
         except BaseException:
             os.truncate(last.path, last.size)
             raise
-        self.own = (*self.own[:-1], last._replace(end=end.position, end_us=end.time_us, size=size))
+        grown = last._replace(end=end.position, end_us=end.time_us, end_weights=end.weights, size=size)
+        self.own = (*self.own[:-1], grown)
 
     def add_copy(self, path: Path) -> None:
         """Register a copy that `create` has written."""
@@ -196,29 +214,33 @@ def _read_header(path: Path) -> Segment:
     with path.open("rb") as file:
         frames = read_frames(file, 0, size := file.seek(0, 2))
         (_, place, _), (_, _, body) = islice(frames, 2)
-    version, run, cluster, node, follows, entry, serial, time_us = unpack(place)
+    version, run, cluster, node, follows, entry, serial, time_us, *sums = unpack(place)
     if version != FORMAT:
         raise ValueError(f"{path} has format {version}")
-    start = Position(entry, serial)
-    return Segment(path, run, int(cluster, 16), node, follows, start, start, time_us, time_us, body, size)
+    start, weights = Position(entry, serial), Weights(*sums)
+    return Segment(
+        path, run, int(cluster, 16), node, follows, start, start, time_us, time_us, body, size, weights, weights
+    )
 
 
 def _read_copy(path: Path) -> Segment:
-    return _read_header(path)._replace(run="", end=Position(int(path.stem.partition("-")[0]), 0))
+    return _read_header(path)._replace(
+        run="", end=Position(int(path.stem.partition("-")[0]), 0), end_weights=NO_WEIGHTS
+    )
 
 
 def _with_end(segment: Segment, following: Segment | None) -> Segment:
     """Find the end of a segment, and cut off what a crash has torn."""
     following = following if following is not None and following.run == segment.run else None
     if following is not None and not following.skips:
-        return segment._replace(end=following.start, end_us=following.start_us)
-    end, end_us, size = segment.start, segment.start_us, segment.body
+        return segment._replace(end=following.start, end_us=following.start_us, end_weights=following.start_weights)
+    end, end_us, size, weights = segment.start, segment.start_us, segment.body, segment.start_weights
     with segment.path.open("r+b") as file:
         with suppress(Error):
             for commit in read_commits(file, size):
-                end, end_us, size = commit.position, max(end_us, commit.time_us), commit.end
+                end, end_us, size, weights = commit.position, max(end_us, commit.time_us), commit.end, commit.weights
         if following is not None and following.follows != end.number:
             raise ValueError(f"{segment.path} is incomplete")
         file.truncate(size)
         sync_file(file.fileno())
-    return segment._replace(end=end, end_us=end_us, size=size)
+    return segment._replace(end=end, end_us=end_us, end_weights=weights, size=size)

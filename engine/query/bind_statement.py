@@ -17,7 +17,7 @@ from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OneRow, OutputColumn, Plan, Project, output_columns, walk
 from exdbsql.engine.query.ir.setting_dependence import setting_changes
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Insert, Merge, Update
-from exdbsql.engine.query.ir.volatility import evaluated_parts, require_isolated, uses_large_objects
+from exdbsql.engine.query.ir.volatility import evaluated_parts, require_isolated, uses_system_tables
 from exdbsql.engine.query.rules import is_enabled, optimise
 from exdbsql.engine.query.rules.common import Part
 from exdbsql.engine.query.rules.invariants import checked, needs_check
@@ -61,7 +61,7 @@ def planned_query(plan: Plan, context: StatementContext, statistics: DatabaseSta
 
 
 def _noting_large_objects(bound: BoundStatement) -> BoundStatement:
-    return replace(bound, uses_large_objects=True) if uses_large_objects(evaluated_parts(bound)) else bound
+    return replace(bound, uses_system_tables=True) if uses_system_tables(evaluated_parts(bound)) else bound
 
 
 def result_columns(tree: syntax.Statement, context: StatementContext) -> tuple[OutputColumn, ...] | None:

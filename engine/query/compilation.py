@@ -119,8 +119,8 @@ def compile_source(source: Source, catalog: Catalog, states: NameStates, planner
         call, stream = variants.call, fast_path(_stream_of_variants, variants, bound, database)
         read = fast_path(_read_of_variants, variants, placeholders, context.slots, count, database)
     routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
-    uses_objects = bound.uses_large_objects
-    calls_volatile = uses_objects or any(routine.volatility == "volatile" for routine in routines)
+    uses_system_tables = bound.uses_system_tables
+    calls_volatile = uses_system_tables or any(routine.volatility == "volatile" for routine in routines)
     returns_rows = bound.query is not None or bound.columns
     is_query = bound.kind == "select" and not bound.changes
     statement = PreparedStatement(
@@ -129,14 +129,14 @@ def compile_source(source: Source, catalog: Catalog, states: NameStates, planner
         parameters=placeholders,
         listing=partial(_listing, bound, database),
         writes=bool(bound.changes or locked_tables(context) or calls_volatile),
-        calls_routines=bool(routines) or uses_objects or bound.has_triggers,
+        calls_routines=bool(routines) or uses_system_tables or bound.has_triggers,
         volatile_functions=Lazy(lambda: volatile_functions(evaluated_parts(bound))),
         calls_volatile=calls_volatile,
         procedure=context.procedure,
         tables=tuple(table.name for table in with_partitions(database.dictionary, context.tables.values())),
         requirements=tuple(context.requirements),
         dependencies=dependencies,
-        kinds=frozenset([t.kind for t in context.tables.values()] + [REPLICATED] * uses_objects),
+        kinds=frozenset([t.kind for t in context.tables.values()] + [REPLICATED] * uses_system_tables),
         written_table=_written(bound, context),
         converters=tuple(converter(slot) for slot in context.slots[count:]),
         generic_converters=tuple(map(generic_converter, context.slots[count:])),

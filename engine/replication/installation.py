@@ -15,7 +15,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.disk.errors import DiskError
-from exdbsql.engine.history.encoding import Batch, TableChanges
+from exdbsql.engine.history.encoding import Batch, TableChanges, size_of
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.garbage import Garbage
@@ -102,7 +102,10 @@ class Installation:
         """The history has the exchange where the log has it, before the commits between the steps."""
         merges = [(one.store, one.final_knowledge(), one.floor, (), one.conflicts) for one in self._tables]
         incoming = [
-            TableChanges(one.store, one.store.name, _batches(one.frozen(), self._new_dots(one))) for one in self._tables
+            TableChanges(
+                one.store, one.store.name, _batches(one.frozen(), self._new_dots(one)), size_of(one.store, one.writes)
+            )
+            for one in self._tables
         ]
         self._database.history.add((), (), merges, incoming)
 

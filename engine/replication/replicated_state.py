@@ -11,6 +11,7 @@ The history lets the new node certify like the others at once (R2). The chunks h
     ["sequence versions", [[id, version, distance], ...]]            from feature level 2 on
     ["claims", floor, [claim, ...]]                                  from feature level 3 on; any number, in order
     ["summary", summary of the history]                              from feature level 3 on
+    ["weights", sum of the weights in the change stream]             from feature level 5 on
     ["end", number of rows]
 
 Export uses a read-only transaction, so later entries can be applied meanwhile.
@@ -66,6 +67,8 @@ def export_replicated(
         claims = _claim_chunks(database.certification.claims.floor, list(database.certification.claims.entries))
         if database.certification.summary != HistorySummary():
             claims = chain(claims, [pack(["summary", database.certification.summary.to_wire()])])
+        if weights := database.history.log_weights.through(transaction.position):
+            claims = chain(claims, [pack(["weights", weights])])
         dictionary, tables = database.dictionary, database.stores()
         sequences = {
             "sequences": sorted(database.sequences.upcoming.items()),

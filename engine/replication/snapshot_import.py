@@ -58,7 +58,7 @@ class SnapshotImport:
         self._database = database
         self._history: list[tuple[int, int, int, list[Key]]] = []
         self._claims: list[Claim] = []
-        self._claims_floor = 0
+        self._claims_floor = self._weights = 0
         self._summary = HistorySummary()
         self._sequences: dict[int, int] = {}
         self._sequence_versions: list[tuple[int, int, int | None]] = []
@@ -83,6 +83,8 @@ class SnapshotImport:
             self._read_history(*parts)
         elif kind == "summary":
             self._summary = HistorySummary.from_wire(parts[0])
+        elif kind == "weights":
+            self._weights = int(parts[0])
         elif kind == "claims":
             _, self._claims_floor, claims = unpack_tuples(chunk)
             self._claims += map(claim_from_wire, claims)
@@ -151,6 +153,7 @@ class SnapshotImport:
     def _publish_rows(self, committed: Iterable[PreparedCommit]) -> None:
         pending = [one for one in committed if one.is_open]
         time_us = min((one.time_us for one in pending if one.time_us is not None), default=None)
+        self._database.history.log_weights.set(self.position, self._weights)
         with halting(self._database):  # The new tables are in force, and still empty.
             self._tables.publish(_node_local_writes(self._database, pending), self.position, time_us)
 

@@ -25,7 +25,7 @@ from exdbsql.engine.txn.interruption import finish_publication
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS, SYSTEM_TABLES
+from exdbsql.schema.model.system_tables import EVENT_TABLES, LARGE_OBJECT_PAGES, LARGE_OBJECTS, SYSTEM_TABLES
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.sqlstate import DATA_CORRUPTED, INTERNAL_ERROR, IO_ERROR
 
@@ -38,7 +38,7 @@ _FEW_DELETIONS: Final = 1000
 _DELETION_BYTES: Final = 200
 """More deletions may use the reserve only if so much is available for each. A TRUNCATE can consist of deletions."""
 _REMOVALS: Final = (ddl.DropTable, ddl.DropIndex, ddl.DropView, ddl.DropSchema, ddl.DropDatabase, ddl.NoEffect)
-_BOOKKEEPING: Final = SYSTEM_TABLES.keys() - {LARGE_OBJECTS.id, LARGE_OBJECT_PAGES.id}
+_BOOKKEEPING: Final = SYSTEM_TABLES.keys() - {LARGE_OBJECTS.id, LARGE_OBJECT_PAGES.id, *EVENT_TABLES}
 _FEW_ROWS: Final = 8
 """So many rows are taken to fit the reserve of the disk."""
 

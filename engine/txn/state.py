@@ -55,7 +55,7 @@ from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, REPEATABLE
 from exdbsql.schema.memory.disposal import Footprint
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.system_tables import SYSTEM_TABLES
+from exdbsql.schema.model.system_tables import EVENT_TABLES, SYSTEM_TABLES
 from exdbsql.schema.structures.persistent_map import PersistentMap
 from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.threads.supervisor import Supervisor
@@ -303,8 +303,11 @@ class EngineState:
         """
         if self.failure is not None:
             raise self.failure.again()
-        placement, has_spilled = self.placement, False
-        for store, writes in changes:
+        placement, has_spilled, logged = self.placement, False, changes
+        for store, writes in logged:
+            if store.definition.id in EVENT_TABLES:
+                changes = [one for one in changes if one[0] is not store]
+                continue
             placement.rows_until_review -= len(writes)
             if type(writes) is SpilledWrites and must_move(self, store, writes):
                 placement.move_now(store)
@@ -325,10 +328,10 @@ class EngineState:
         recorded = None
         if self.history.is_recording:
             role = "" if committer is None else committer.given_values.session_user
-            recorded = self.history.announce(changes, position, dots, bool(merges), role)
+            recorded = self.history.announce(logged, position, dots, bool(merges), role)
         try:
             if self.redo is not None and not is_written:
-                is_written = self.redo.rows(changes, position, dots, merges)
+                is_written = self.redo.rows(logged, position, dots, merges)
             if recorded is not None:
                 self.history.add(recorded, dots, merges)
             for store, writes in changes:

@@ -36,6 +36,7 @@ from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.reinsertions import Reinsertions
 from exdbsql.engine.txn.session_sequences import NO_SESSION_VALUES, Sequences, SessionValues
+from exdbsql.engine.txn.stream_events import Events, note_definitions, note_deletions
 from exdbsql.engine.txn.triggers.deferred import DeferredEvents, check_definitions_kept
 from exdbsql.engine.txn.waivers import Waiver
 from exdbsql.schema.changes.temporary_objects import with_current_roles
@@ -146,6 +147,7 @@ class Transaction(Reads):
         deferred_events: the events of deferred triggers, or None.
         descriptors: the open large objects by number, or None. They may read earlier snapshots.
         reinsertions: None until it opens an updatable cursor.
+        stream_events: None until it has an event for the change stream.
         trigger_depth: the number of triggers that are running.
         changing: the tables whose triggers are firing.
     """
@@ -175,6 +177,7 @@ class Transaction(Reads):
     statement_start: "StatementStart | None" = None
     descriptors: dict[int, Any] | None = None
     reinsertions: Reinsertions | None = None
+    stream_events: Events | None = None
     trigger_depth = 0
     changing: tuple[str, ...] = ()
     defers_key_change = is_bulk = False
@@ -211,8 +214,10 @@ class Transaction(Reads):
 
     # Writes
 
-    def write(self, store: StoredTable, rows: dict[Key, Row | None]) -> None:
+    def write(self, store: StoredTable, rows: dict[Key, Row | None], moves_rows: bool = False) -> None:
         """Buffer rows, with None for a deletion. The transaction takes ownership of the dictionary.
+
+        With `moves_rows`, the deletions are the former keys of updated rows.
 
         Raises:
             OperationalError: 25006, the transaction is read-only.
@@ -225,6 +230,8 @@ class Transaction(Reads):
             untrack_rows(rows.values())
         if store in self.by_table:
             overlay = self.by_table[store]
+            if self._database.history.followed and not (moves_rows or all(rows.values())):
+                note_deletions(self, overlay, rows)
             if self.reinsertions is not None:
                 self.reinsertions.note(overlay, rows, self.journal)
             if self.journal is not None:
@@ -457,9 +464,11 @@ class Transaction(Reads):
         if (host := self.given_values.host) is not None:
             host.release_tables()
         self.is_plain = False
-        before = self.dictionary
+        before, permanent = self.dictionary, self.below
         self._database.execute_ddl_in(self, statement)
         check_definitions_kept(self, before)
+        if self.stream_events is not None:
+            note_definitions(self, self.stream_events, permanent)
 
     def own_builds(self) -> Builds:
         """Return `builds`, which is created on first use."""

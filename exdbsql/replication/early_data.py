@@ -158,6 +158,9 @@ class SentAhead:
                 known = sent.all()
                 new = {key: row for key, row in writes.rows.items() if key not in known or known[key] is not row}
                 gone = [key for key in known if key not in writes.rows]
+                # The change stream needs the order that `put_together` gives on the other nodes.
+                in_order = {key: row for key, row in known.items() if key in writes.rows} | new
+                writes.rows = with_origins_of(writes.rows, in_order)
             rest.append(TableWrites(writes.table_id, writes.shape, with_origins_of(writes.rows, new), writes.keys))
             writes.new_keys = None  # The origin certifies `write_set`, and must know no more than the other nodes.
             taken_back.append([writes.table_id, gone])

@@ -9,7 +9,7 @@ from exdbsql.cluster.threads.fibers import offload
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.history import copies
 from exdbsql.engine.history.reader import Reader
-from exdbsql.engine.txn.system.slots import needed_indexes
+from exdbsql.engine.txn.system.slots import needed_positions
 from exdbsql.schema.errors import ClusterError, Error
 from exdbsql.schema.threads.supervisor import Task
 
@@ -30,14 +30,14 @@ class HistoryCopies:
         """See PeerService."""
         if arguments[:1] != [_REQUEST]:
             return self._fallback.answer(node_id, arguments)
-        return offload(partial(copies.answer, self._engine.history, self._engine.applied_position, arguments[1:]))
+        return offload(partial(copies.answer, self._engine.history, self._engine.history.applied(), arguments[1:]))
 
     def peer_lost(self, node_id: int) -> None:
         """See PeerService."""
         self._fallback.peer_lost(node_id)
 
     def is_lost(self, after: int) -> bool:
-        """Whether all other voters answer that they lack the commit after a log index. The call waits for them."""
+        """Whether all other voters answer that they lack the commit after a stream position. The call waits for them."""
         request = ["find", str(self._engine.history.place.cluster), after]
         try:
             return all(self._ask(peer, request) is None for peer in self._voters())
@@ -63,7 +63,7 @@ class HistoryCopies:
         history = self._engine.history
         with self._engine.commit_lock:
             history.review()
-            needed = sorted(needed_indexes(self._engine), reverse=True)
+            needed = sorted(needed_positions(self._engine), reverse=True)
         for after in needed if history.place.cluster and history.is_live(history.place.run) else ():
             if (gap := Reader(history, after, cluster=history.place.cluster).first_gap()) is not None:
                 return 0.0 if any(self._copy(peer, gap) for peer in self._voters()) else POLL_S

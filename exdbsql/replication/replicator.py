@@ -77,6 +77,7 @@ from exdbsql.replication.state_machine import (
     closing_command,
     staged_command,
     transaction_command,
+    with_event_key,
     with_notifications,
 )
 from exdbsql.replication.unshipped_rows import Receivers
@@ -542,7 +543,10 @@ class Replication:
                     run_cancellable(transaction, work)
                 prepared = self._prepare(token, transaction)
                 command = self._command_of(token, prepared, transaction, ahead)
-            return self._complete_command(token, prepared, command, sent, logged), ahead, large
+            command = self._complete_command(token, prepared, command, sent, logged)
+            if transaction.stream_events is not None:
+                command = with_event_key(transaction.stream_events.key, command)
+            return command, ahead, large
         except BaseException:  # an interrupt too: nothing has been proposed
             transaction.rollback()
             self._settle(token, committed=False)

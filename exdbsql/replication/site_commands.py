@@ -1,4 +1,4 @@
-"""The commands of the log at the gate (R21): a confined site proposes only ranges, and sees no notifications."""
+"""The commands of the log at the gate (R21): a confined site proposes only ranges, and sees no notifications or events."""
 
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
@@ -12,7 +12,7 @@ from exdbsql.replication.node_local_writes import OWN_PART, command_in
 from exdbsql.replication.ranges.grants import RANGES, RangeRequest, read_request, upcoming_of
 from exdbsql.replication.ranges.sizes import RangedSequences
 from exdbsql.replication.stages import Stage
-from exdbsql.replication.state_machine import has_verifier, without_notifications
+from exdbsql.replication.state_machine import EVENT_KEY, EVENT_KEY_END, has_verifier, without_notifications
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.admissions import Admission
 from exdbsql.schema.types import codec
@@ -61,7 +61,9 @@ class SiteCommands(Confinement):
         return any(stage.may_have_verifier for stage in self._stages())
 
     def redact(self, command: bytes) -> bytes:
-        """Remove the notifications, whose payloads can hold the rows of other sites."""
+        """Remove the notifications and the key of the events, because both can hold the rows of other sites."""
+        if command.startswith(EVENT_KEY):
+            return EVENT_KEY.ljust(EVENT_KEY_END, b"\0") + self.redact(command[EVENT_KEY_END:])
         inner = command_in(command) if command.startswith(OWN_PART) else command
         shown = without_notifications(inner)
         return command if shown is inner else command[: -len(inner)] + shown

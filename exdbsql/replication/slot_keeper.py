@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.system.commands import SLOT
 from exdbsql.engine.txn.system.slots import Slot, all_slots, follow_slots
-from exdbsql.schema.errors import Error
+from exdbsql.schema.errors import ClusterError, Error
 from exdbsql.schema.threads.supervisor import Task
 
 if TYPE_CHECKING:
@@ -25,6 +25,7 @@ log = logging.getLogger("exdbsql.engine")
 OFFLINE_S: Final = 30.0
 """The leader drops the temporary slots of a node that has been offline for so long."""
 _POLL_S: Final = 0.5
+_MEMBERS_S: Final = 5.0
 
 
 class SlotKeeper:
@@ -46,6 +47,7 @@ class SlotKeeper:
         self.flush: Callable[[], object] = bool
         self._engine, self._replication, self._submit, self.can_submit = engine, replication, submit, can_submit
         self._offline_since: dict[int, float] = {}
+        self._warned_of: set[bytes] = set()
         self.task = Task("replication-slots", self._poll, engine.supervisor)
         with engine.commit_lock:
             engine.is_site = replication is not None and replication.hub_only
@@ -65,6 +67,22 @@ class SlotKeeper:
     def change(self, action: str, slot: Slot) -> None:
         """Submit "confirm", "lose" or "drop"."""
         self.submit(action, slot.token, slot.confirmed)
+
+    def await_members(self) -> None:
+        """Wait briefly until the healthy members know a new slot, because only then do their transactions collect events."""
+        if self._replication is not None:
+            with suppress(ClusterError):
+                self._replication.node.wait_applied_everywhere(_MEMBERS_S, self._replication.node.status().awaited)
+
+    def warn_below_level_5(self, slot: Slot) -> None:
+        """Log once for each slot what its consumer can miss."""
+        if not self._engine.has_level_5() and slot.token not in self._warned_of:
+            self._warned_of.add(slot.token)
+            log.warning(
+                'the consumer of replication slot "%s" can lose changes below feature level 5: the changes of a '
+                "transaction share one LSN, and rows that it inserts and deletes are not sent; run ALTER CLUSTER UPGRADE",
+                slot.name,
+            )
 
     def status(self, slot: Slot) -> str | None:
         """``wal_status``. "unreserved" means that only other nodes may have the history. None: this one keeps none."""

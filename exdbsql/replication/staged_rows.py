@@ -8,6 +8,7 @@ From feature level 4, a further field can ask the history to list its keys.
 A node decodes parts as they arrive. The result is a cache, which it makes again after a restart or a snapshot.
 """
 
+import secrets
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
@@ -36,7 +37,9 @@ from exdbsql.schema.changes.sealing import with_verifiers
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.types.codec import pack, unpack
@@ -82,7 +85,13 @@ class OutgoingRows:
 
     def parts(self) -> Iterator[bytes]:
         """Yield the parts in the order of their numbers. Each has one batch, because commits wait while it is decoded."""
-        yield pack(dictionary_to_wire(with_verifiers(self._dictionary, lambda role: None)))
+        dictionary = with_verifiers(self._dictionary, lambda role: None)
+        system = [store.definition for store in self.tables if store.definition.id in SYSTEM_TABLES]
+        # A node aborts a commit whose dictionary lacks a staged table. A user's table can have a system table's name.
+        added = [replace(table, name=f"{table.name}_{secrets.token_hex(8)}") for table in system]
+        yield pack(
+            dictionary_to_wire(replace(dictionary, tables=dictionary.tables.updated({one.name: one for one in added})))
+        )
         for batch in self._batches():
             yield pack([batch])
 

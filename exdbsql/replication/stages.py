@@ -61,6 +61,7 @@ class Stage:
         space: where the parts are, or None if they are in memory.
         parts: by number, a part or None for one in `space`.
         size: the bytes that `add` has received.
+        recovered: the numbers of the parts that a checkpoint has restored instead.
         may_have_verifier: whether a part must not reach a confined site.
     """
 
@@ -68,6 +69,11 @@ class Stage:
         self.node_id, self.space = node_id, space
         self.parts: dict[int, bytes | None] = {}
         self.may_have_verifier, self.size = False, 0
+        self.recovered: list[int] = []
+
+    def whole_size(self) -> int:
+        """Return the bytes of all parts, which are the same on every node."""
+        return self.size + sum(len(self.part(number)) for number in self.recovered)
 
     def move_to(self, space: KeySpace) -> None:
         """Keep the parts in a key space from now on. Other threads may read them meanwhile."""
@@ -136,7 +142,7 @@ class Stages:
                 self.add(node_id, stage_id, number, data)
             case [str(kind), bytes(stage_id), int(node_id), int(space), list(numbers)] if kind == _SAVED and is_local:
                 stage = self.by_id[stage_id] = Stage(node_id, self._engine.disk.space(space))
-                stage.parts, stage.may_have_verifier = dict.fromkeys(numbers), True
+                stage.parts, stage.recovered, stage.may_have_verifier = dict.fromkeys(numbers), numbers, True
             case _:
                 raise ProtocolError("the chunks of a snapshot arrived out of order")
 

@@ -19,6 +19,7 @@ A command is the byte "T" followed by a token and a write set, or one of these m
 
 :mod:`exdbsql.replication.node_local_writes` adds a prefix if the commit has durable node-local writes.
 :mod:`exdbsql.replication.stages` has the commands that begin with "S".
+The byte "K" and a key precede all else if the commit has events (:mod:`exdbsql.engine.txn.stream_events`).
 """
 
 import itertools
@@ -29,13 +30,14 @@ from typing import Any, Final
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
 from exdbsql.cluster.core.repair import DamagedStateError
-from exdbsql.cluster.features import COLUMN_BATCHES, ENTRY_INDEX_KEYS, LEVEL_3_DDL
+from exdbsql.cluster.features import COLUMN_BATCHES, ENTRY_INDEX_KEYS, LEVEL_3_DDL, LEVEL_5_FORMS
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.engine.builds.builder import Builds, Rehearsal
 from exdbsql.engine.compat import index_rules, text_ddl
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.errors import is_damage
+from exdbsql.engine.history.weights import LSN_SHIFT
 from exdbsql.engine.log.unapplied import cannot_apply
 from exdbsql.engine.mvcc.base.atomic import copy_of
 from exdbsql.engine.mvcc.base.empty_stack import with_room
@@ -46,6 +48,7 @@ from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.ddl_parts import with_parts, without_parts
 from exdbsql.engine.txn.history_summary import TABLE_BYTES
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.stream_events import KEY_BYTES
 from exdbsql.engine.txn.system import commands as system_commands
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.replication import commit_ids, early_data, logged_sequences, rehearsals
@@ -78,6 +81,8 @@ from exdbsql.schema.types import codec
 CLOSE: Final = "close"
 _TRANSACTION: Final = b"T"
 _HEAD_BYTES: Final = 1 + commit_ids.NAME_BYTES
+EVENT_KEY: Final = b"K"
+EVENT_KEY_END: Final = 1 + KEY_BYTES
 _RESOLVED: Final = "resolved"
 _STAGED: Final = "staged"
 _NOTIFY: Final = "notify"
@@ -137,7 +142,7 @@ class ReplicatedStateMachine:
         self._own_commit: tuple[bytes, PreparedCommit] | None = None
         self._incoming: WeakKeyDictionary[Stage, IncomingRows] = WeakKeyDictionary()
         self._builds_by_stage: WeakValueDictionary[bytes, Builds] = WeakValueDictionary()
-        self._closing_stages = 0
+        self._closing_stages = self._weighed_index = 0
         self._engine = engine
         self._node_id = node_id
         self._prepared = prepared
@@ -188,7 +193,15 @@ class ReplicatedStateMachine:
             raise error from problem
         finally:
             self._own_commit, self._closing_stages, engine.disk.is_applying = None, 0, False
+            if index == self._weighed_index and engine.applied_position < index:  # A snapshot would lack its weight.
+                self._weigh(index, 0)
         return outcome
+
+    def _weigh(self, index: int, size: int) -> None:
+        """Give an entry its room in the change stream. The last call for it counts, and has the size of its parts too."""
+        if self.level >= LEVEL_5_FORMS:
+            self._weighed_index = index
+            self._engine.history.log_weights.weigh(index, size)
 
     def _take_prepared(self, token: bytes) -> PreparedCommit | None:
         prepared = self._prepared.pop(token, None)
@@ -210,6 +223,8 @@ class ReplicatedStateMachine:
         history = self._engine.certification
         if history.claims.are_required:  # The history keeps nothing of a part, but it takes a position.
             history.summary.weight += TABLE_BYTES if command.startswith(STAGING) else len(command)
+        if len(command) >> LSN_SHIFT:
+            self._weigh(index, len(command))
         try:
             if command.startswith(_TRANSACTION):  # nearly always
                 token = command[1:_HEAD_BYTES]
@@ -228,6 +243,12 @@ class ReplicatedStateMachine:
                 if outcome is None:
                     self._local_write_tokens.add(origin.node_id, origin.incarnation, command)
                 return outcome
+            if command[:1] == EVENT_KEY:
+                self._engine.history.event_key = command[1:EVENT_KEY_END]
+                try:
+                    return self._apply(index, origin, command[EVENT_KEY_END:])
+                finally:
+                    self._engine.history.event_key = b""
             if command[:1] == STAGING:
                 return self._apply_staging(index, origin, codec.unpack(command[1:]))
             return self._apply_other(index, origin, codec.unpack(command))
@@ -251,6 +272,8 @@ class ReplicatedStateMachine:
                 kind == _STAGED
             ):
                 self._closing_stages = 1
+                if (stage := self.stages.by_id.get(stage_id)) is not None:
+                    self._weigh(index, len(ddl) + len(data) + stage.whole_size())
                 rows = with_room(partial(self._staged_write_set, data, outlines, stage_id, count))
                 if rows is None:
                     return discarded_conflict()
@@ -269,6 +292,7 @@ class ReplicatedStateMachine:
                 parts = self._parts.take(ahead, count)
                 if isinstance(parts, Error):
                     return parts
+                self._weigh(index, len(data) + sum(map(len, parts)))
                 whole = None if self.early is None else self.early.own(ahead, taken_back, data)
                 if whole is None:
                     whole = early_data.put_together(parts, taken_back, WriteSet.from_bytes(data))
@@ -381,6 +405,8 @@ class ReplicatedStateMachine:
 
     def is_brief(self, command: bytes) -> bool:
         """Whether a command takes time only in proportion to its size. DDL and staged commits do not."""
+        if command.startswith(EVENT_KEY):
+            return self.is_brief(command[EVENT_KEY_END:])
         is_plain = command.startswith(_TRANSACTION) or command.startswith(_BRIEF_KINDS, 1)
         return is_plain and not self._engine.placement.is_moving
 
@@ -530,6 +556,8 @@ def has_verifier(command: bytes) -> bool:
         return False
     if command.startswith(OWN_PART):
         return has_verifier(command_in(command))
+    if command.startswith(EVENT_KEY):
+        return has_verifier(command[EVENT_KEY_END:])
     with suppress(ProtocolError):
         match codec.unpack(command.removeprefix(STAGING)):
             case [str(kind), _, int(), bytes(part)] if kind == PART:
@@ -541,6 +569,11 @@ def has_verifier(command: bytes) -> bool:
             case [early_data.PART | early_data.COMMIT, *_]:
                 return False
     return True
+
+
+def with_event_key(key: bytes, command: bytes) -> bytes:
+    """Add the key of its events to the complete command of a transaction."""
+    return EVENT_KEY + key + command
 
 
 def with_notifications(sent: Sent, command: bytes) -> bytes:

@@ -1,24 +1,31 @@
-"""Turns the commits after a position into the messages of a slot's format.
+"""Turns the commits after a stream position (:mod:`exdbsql.engine.history.weights`) into the messages of a slot's format.
 
 The commit at position n ends at the LSN ``n << LSN_SHIFT``, and its other messages have lower ones. Consumers
 acknowledge the LSN of any message, and some add 1. Only the end of a commit therefore confirms it.
+
+A consumer may skip the changes through the last LSN that it has seen, also on another node. The LSN of a change
+therefore depends only on its commit. The changes that a publication or an option omits are numbered too.
 """
 
 from collections.abc import Iterator
+from itertools import count, repeat
 from typing import Any, Final
 
 from exdbsql.engine.history.reader import HistoryGapError
-from exdbsql.engine.history.records import LSN_SHIFT, Commit
+from exdbsql.engine.history.records import Commit
+from exdbsql.engine.history.weights import LSN_SHIFT
 from exdbsql.engine.query.binder.system.system_relations import new_source
 from exdbsql.engine.txn.system.slots import Slot
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.published import is_publishable
 from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.model.table import REPLICATED, Table
 from exdbsql.session.session import Session
-from exdbsql.streaming.changes import ordered
+from exdbsql.streaming.changes import Constraints, ordered
+from exdbsql.streaming.events import CommitEvents
 from exdbsql.streaming.pgoutput import Pgoutput
 from exdbsql.streaming.plugin import Header, Options, Plugin
 from exdbsql.streaming.wal2json import Wal2json
@@ -42,33 +49,34 @@ def unreadable(
 
 
 class Decoder:
-    """Reads one slot.
+    """Reads one slot, from its confirmed position or from a later LSN `start`.
 
     Attributes:
         position: all messages through it have been returned.
         last_commit: the position of the last commit among those, even if it had no message.
     """
 
-    def __init__(self, session: Session, slot: Slot, after: int, options: Options, encoding: str) -> None:
+    def __init__(self, session: Session, slot: Slot, options: Options, encoding: str, start: int = 0) -> None:
         self.plugin = PLUGINS[slot.plugin](session, options, encoding)
         options.refuse_rest()
-        self.position = self.last_commit = after
-        self._session, self._slot, self._reader = session, slot, slot.reader(session.engine, after)
+        self.position = self.last_commit = max(start >> LSN_SHIFT, slot.confirmed)
+        self._session, self._slot, self._reader = session, slot, slot.reader(session.engine, self.position)
+        self._start = start
         self._use(session.engine.dictionary)
 
     def _use(self, dictionary: Dictionary) -> None:
         if self._slot.database and self._slot.database not in dictionary.databases:
             raise unreadable(self._slot, "Its database was dropped or renamed.")
         self._source = new_source(Names(dictionary, self._session.path))
-        self._relations: dict[int, Any] = {}
+        self._tables: dict[int, Constraints | None] = {}
 
     def messages(self, through: float) -> Iterator[Message | None]:
         """Those of the readable commits through a position. None follows each commit, and lets a long one pause."""
-        engine = self._session.engine
-        applied, recorded = engine.applied_position, engine.history.place.position.entry  # in this order
+        history = self._session.engine.history
+        applied, recorded = history.applied(), history.place.stream_position(of_node=False)  # in this order
         try:
             for commit, dictionary in self._reader.read():
-                if (position := self._slot.number_of(commit.position)) > through:
+                if (position := self._reader.reached) > through:
                     return
                 if dictionary is not self._source.dictionary:
                     self._use(dictionary)
@@ -81,37 +89,90 @@ class Decoder:
         if not self._slot.run and self._reader.reached >= recorded:  # The later entries are not commits.
             self.position = max(self.position, int(min(applied, through)))
 
-    def _relation(self, table_id: int) -> Any:
-        if table_id not in self._relations:
-            slot, table, relation = self._slot, self._source.dictionary.table_by_id(table_id), None
-            if table is not None and split_name(table.name)[0] == slot.database:
-                is_followed = slot.cluster == "0" or (table.kind is REPLICATED) != bool(slot.run)
-                relation = self.plugin.relation(table, self._source) if is_followed else None
-            self._relations[table_id] = relation
-        return self._relations[table_id]
+    def _table(self, table_id: int) -> Constraints | None:
+        if table_id not in self._tables:
+            table = self._source.dictionary.table_by_id(table_id)
+            self._tables[table_id] = table and self._followed(table, self._source.dictionary)
+        return self._tables[table_id]
+
+    def _table_in(self, table: Table, dictionary: Dictionary) -> Constraints | None:
+        return self._table(table.id) if dictionary is self._source.dictionary else self._followed(table, dictionary)
+
+    def _followed(self, table: Table, dictionary: Dictionary) -> Constraints | None:
+        """Return the plugin's relation, or only the constraints of a table that the slot follows and the plugin omits."""
+        slot, source = self._slot, self._source
+        if not is_publishable(table) or split_name(table.name)[0] != slot.database:
+            return None
+        if slot.cluster != "0" and (table.kind is REPLICATED) == bool(slot.run):
+            return None
+        if dictionary is not source.dictionary:
+            source = new_source(Names(dictionary, self._session.path))
+        return self.plugin.relation(table, source) or Constraints(table, dictionary)
+
+    def _lsns(self, commit: Commit, position: int) -> Iterator[int]:
+        """The LSNs of the start of a transaction and of its changes."""
+        if commit.own_weights is not None:
+            weight = commit.own_weights.node if self._slot.run else commit.own_weights.cluster
+            return count((position - weight - 1 << LSN_SHIFT) + 2)
+        # Below feature level 5 they share one. A consumer that resumes there gets another, so that it skips nothing.
+        first = (position - 1 << LSN_SHIFT) + 2
+        return repeat(self._start + 1 if first <= self._start < (position << LSN_SHIFT) - 3 else first)
 
     def _transaction(self, commit: Commit, position: int) -> Iterator[Message | None]:
-        tables = {one[0]: relation for one in commit.tables if (relation := self._relation(one[0]))}
-        emptied = list(filter(None, map(self._relation, commit.emptied)))
-        if not (tables or emptied):
-            return
-        plugin, end, first = self.plugin, position << LSN_SHIFT, (position - 1 << LSN_SHIFT) + 2
-        xid = _FIRST_XID + position % (2**32 - _FIRST_XID)
-        header, has_begun, joined = Header(xid, first, end - 1, end, commit.time_us), False, bytearray()
-        for data in plugin.changes(header, emptied, ordered(commit, tables, self._session.engine.disk)):
-            if data and plugin.joins_messages:
+        events = CommitEvents(commit, self._source.dictionary, self._table_in, of_node=bool(self._slot.run))
+        plugin, end, lsns = self.plugin, position << LSN_SHIFT, self._lsns(commit, position)
+        xid, first = _FIRST_XID + position % (2**32 - _FIRST_XID), next(lsns)
+        header, has_begun, joined = Header(xid, end - 1, end, commit.time_us), False, bytearray()
+        for lsn, data in self._changes(commit, events, header, lsns):
+            if not data:
+                yield None
+            elif lsn == end:  # a message outside any transaction
+                self.position = self.last_commit = position
+                yield end, 0, data
+            elif plugin.joins_messages:
                 joined += data
                 if len(joined) % CHECKED_BYTES < len(data) < len(joined):
                     self._session.check_room(3 * len(joined))
-            elif data:
+                yield None
+            else:
                 if not has_begun and (begin := plugin.begin(header)):
                     yield first, xid, begin
                 has_begun = True
-                yield first, xid, data
-                continue
-            yield None
+                yield lsn, xid, data
         self.position = self.last_commit = position
         if joined:
             yield end, xid, b"".join((plugin.begin(header), joined, plugin.commit(header)))
         elif has_begun and (data := plugin.commit(header)):
             yield end, xid, data
+
+    def _changes(
+        self, commit: Commit, events: CommitEvents, header: Header, lsns: Iterator[int]
+    ) -> Iterator[tuple[int, bytes]]:
+        """Number and encode the truncations, rows and logical messages. Empty bytes let long work pause."""
+        plugin, tables = self.plugin, {one[0]: table for one in commit.tables if (table := self._table(one[0]))}
+        if commit.emptied:
+            emptied = [(next(lsns), table) for table in filter(None, map(self._table, commit.emptied))]
+            yield from plugin.truncations(header, [one for one in emptied if one[1].is_sent])
+        if not (events.exist or any(table.is_sent for table in tables.values())):
+            return
+        messages = events.messages(self._slot.database) if events.exist else iter(())
+        message, keys, inserted = next(messages, None), 0, None
+        if message is not None and message.after_keys is None:
+            yield header.end, plugin.message(None, header.end, message.prefix, message.data)
+            return
+        transient = events.transient_rows if events.exist else None
+        for change in ordered(commit, tables, self._session.engine.disk, transient):
+            if change is None:
+                yield 0, b""
+                continue
+            if change[2] is None or change[2] is not inserted:  # Both changes of a transient row count as one key.
+                while message is not None and (message.after_keys or 0) <= keys:
+                    yield (lsn := next(lsns)), plugin.message(header, lsn, message.prefix, message.data)
+                    message = next(messages, None)
+                keys, inserted = keys + 1, change[3]
+            lsn = next(lsns)
+            for data in plugin.change(header, lsn, change) if change[0].is_sent else (b"",):
+                yield lsn, data
+        while message is not None:
+            yield (lsn := next(lsns)), plugin.message(header, lsn, message.prefix, message.data)
+            message = next(messages, None)

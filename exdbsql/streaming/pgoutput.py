@@ -3,7 +3,7 @@
 Only committed transactions are sent. Protocol versions 2 to 4 permit more, and so have the same messages here.
 """
 
-from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from struct import pack
 from typing import Any, Final
 
@@ -39,7 +39,9 @@ def _text_encoder(kind: SqlType, encoding: str) -> Callable[[Any], bytes]:
 
 
 class Relation(Constraints):
-    """The encoding of one published table. `description` has the messages that must precede its next change."""
+    """The encoding of one published table. `description` has the messages that must precede its changes."""
+
+    is_sent, is_described = True, False
 
     def __init__(self, table: Table, source: CatalogSource, shown: Published, encoding: str, is_binary: bool) -> None:
         super().__init__(table, source.dictionary)
@@ -113,6 +115,7 @@ class Pgoutput(Plugin[Relation]):
     """The changes of some publications."""
 
     is_binary = True
+    descriptions = b"R", b"Y"
 
     def __init__(self, session: Session, options: Options, encoding: str) -> None:
         super().__init__(session, options, encoding)
@@ -120,8 +123,9 @@ class Pgoutput(Plugin[Relation]):
         if not (names := options.pop("publication_names", None)):
             raise invalid_argument("publication_names parameter missing")
         self._names, self._has_binary_values = split_identifiers(names, ","), options.flag("binary")
-        options.flag("messages")  # There are no logical messages, and no change has an origin.
-        options.choice("origin", ("any", "none"), "any")
+        self._has_messages = options.flag("messages")
+        self._described: dict[bytes, list[bytes]] = {}
+        options.choice("origin", ("any", "none"), "any")  # No change has an origin.
         if options.get("streaming") == "parallel":
             options["streaming"] = "on"
         options.flag("streaming")
@@ -144,22 +148,32 @@ class Pgoutput(Plugin[Relation]):
         """Commit."""
         return pack("!cxQQq", b"C", header.commit, header.end, header.time_us - EPOCH_US)
 
-    def changes(
-        self, header: Header, emptied: Sequence[Relation], changes: Iterable[Change[Relation] | None]
-    ) -> Iterator[bytes]:
-        """Truncate, Insert, Update and Delete, with Type and Relation where they are due."""
-        if emptied:
-            ids = {one.table.id for one in emptied}
-            emptied = [one for one in {one.oid: one for one in emptied}.values() if one.is_truncated(ids)]
-        if emptied:
-            for one in emptied:
-                yield from one.description
-            yield pack("!cIx", b"T", len(emptied)) + b"".join(one.oid for one in emptied)
-        for change in changes:
-            message = b""
-            if change is not None:
-                relation, action, old, new = change
-                if (message := relation.message(action, old, new)) and relation.description:
-                    yield from relation.description
-                    relation.description = []
-            yield message
+    def truncations(self, header: Header, emptied: Sequence[tuple[int, Relation]]) -> Iterator[tuple[int, bytes]]:
+        """One Truncate for all tables."""
+        ids = {one.table.id for _, one in emptied}
+        if sent := [one for one in {one.oid: one for _, one in emptied}.values() if one.is_truncated(ids)]:
+            lsn = emptied[0][0]
+            for one in sent:
+                self._described.pop(one.oid, None)  # PostgreSQL describes a truncated table again.
+                yield from ((lsn, data) for data in one.description)
+            yield lsn, pack("!cIx", b"T", len(sent)) + b"".join(one.oid for one in sent)
+
+    def change(self, header: Header, lsn: int, change: Change) -> Sequence[bytes]:
+        """Insert, Update or Delete, after Type and Relation if they are due."""
+        relation, action, old, new = change
+        message = relation.message(action, old, new)
+        if not message or (relation.is_described and self._described.get(relation.oid) == relation.description):
+            return (message,)
+        self._described[relation.oid], relation.is_described = relation.description, True
+        return *relation.description, message
+
+    def message(self, header: Header | None, lsn: int, prefix: str, data: bytes) -> bytes:
+        """Message."""
+        if not self._has_messages:
+            return b""
+        return (
+            pack("!c?Q", b"M", header is not None, lsn)
+            + f"{prefix}\0".encode(self.encoding)
+            + INT32.pack(len(data))
+            + data
+        )

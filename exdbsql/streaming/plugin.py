@@ -2,7 +2,7 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from typing import Any, Generic, NamedTuple
+from typing import Any, Generic, NamedTuple, TypeVar
 
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.functions.output_forms import with_names_of_oids
@@ -11,14 +11,15 @@ from exdbsql.schema.errors import DataError, invalid_argument
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.sql_types import BOOLEAN, SqlType
 from exdbsql.session.session import Session
-from exdbsql.streaming.changes import Change, T
+from exdbsql.streaming.changes import Change, Constraints
+
+T = TypeVar("T", bound=Constraints)
 
 
 class Header(NamedTuple):
-    """A transaction. Its changes have the LSN `first`. `time_us` counts from 1970."""
+    """A transaction. `time_us` counts from 1970."""
 
     xid: int
-    first: int
     commit: int
     end: int
     time_us: int
@@ -67,6 +68,8 @@ class Plugin(ABC, Generic[T]):
     is_binary = False
     joins_messages = False
     """Whether a transaction is one message."""
+    descriptions: tuple[bytes, ...] = ()
+    """The first bytes of the messages that only describe the next change. A replication connection gives them no LSN."""
 
     def __init__(self, session: Session, options: Options, encoding: str) -> None:
         self.session, self.encoding = session, encoding
@@ -76,13 +79,21 @@ class Plugin(ABC, Generic[T]):
         """Prepare for a table's changes until the next DDL. Return None if they are not wanted."""
 
     @abstractmethod
-    def changes(self, header: Header, emptied: Sequence[T], changes: Iterable[Change[T] | None]) -> Iterator[bytes]:
-        """Encode truncations and rows. Empty bytes let long work pause."""
+    def truncations(self, header: Header, emptied: Sequence[tuple[int, T]]) -> Iterator[tuple[int, bytes]]:
+        """Encode the truncation of some tables. Each table and each result comes with an LSN."""
+
+    @abstractmethod
+    def change(self, header: Header, lsn: int, change: Change) -> Sequence[bytes]:
+        """Encode the change of a row. The last result is empty if the change is not wanted."""
+
+    @abstractmethod
+    def message(self, header: Header | None, lsn: int, prefix: str, data: bytes) -> bytes:
+        """Encode a logical message, or return b"" if it is not wanted. One without a header is not transactional."""
 
     @abstractmethod
     def begin(self, header: Header) -> bytes:
-        """What precedes the first change of a transaction."""
+        """Encode the start of a transaction."""
 
     @abstractmethod
     def commit(self, header: Header) -> bytes:
-        """What follows the last one."""
+        """Encode the end of a transaction."""

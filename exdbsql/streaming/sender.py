@@ -8,7 +8,7 @@ from struct import Struct
 from time import monotonic, time_ns
 from typing import Final
 
-from exdbsql.engine.history.records import LSN_SHIFT
+from exdbsql.engine.history.weights import LSN_SHIFT
 from exdbsql.engine.txn.system.slots import find_slot
 from exdbsql.extensions.pg_lsn.types import Lsn
 from exdbsql.schema.errors import Error, ProtocolError, invalid_argument
@@ -42,7 +42,7 @@ class Sender:
                 raise invalid_argument(
                     f"requested starting point {start} is ahead of the current position {lsn_of(newest)}"
                 )
-            self._decoder = Decoder(slots.session, slot, max(after, slot.confirmed), options, encoding)
+            self._decoder = Decoder(slots.session, slot, options, encoding, start.position)
             self._stack = stack.pop_all()
         self._slots, self.has_more = slots, True
         self._messages: Iterator[Message | None] | None = None
@@ -88,6 +88,8 @@ class Sender:
                 give_way()
             if message is not None:
                 lsn, _, data = message
+                if data.startswith(self._decoder.plugin.descriptions):
+                    lsn = 0
                 batch.append(_DATA.pack(b"w", lsn, lsn, now_us) + data)
                 size += len(data)
             if size >= _BATCH_BYTES or step >= _BATCH_STEPS:

@@ -1,4 +1,4 @@
-"""Creates, reads and drops the slots of one session, and lists those of all.
+"""Creates, reads and drops the slots of one session, sends its logical messages, and lists the slots of all sessions.
 
 A session uses a slot under a cluster-wide lock. It holds that of a temporary slot until it ends.
 """
@@ -12,9 +12,12 @@ from time import monotonic
 from typing import Any, Final
 
 from exdbsql.cluster.features import LEVEL_4_ROWS
-from exdbsql.engine.history.records import LSN_SHIFT
+from exdbsql.engine.history.weights import LSN_SHIFT
+from exdbsql.engine.txn.stream_events import is_streamed, note_message
 from exdbsql.engine.txn.system.slots import Slot, all_slots, find_slot
+from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.extensions.pg_lsn.types import Lsn
+from exdbsql.replication import commit_ids
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import (
     ClusterError,
@@ -76,8 +79,9 @@ class SessionSlots:
         return self._database.replication is None or self.session.settings.get("replication_slot_scope") == "node"
 
     def newest(self, *, of_node: bool) -> int:
-        """The position of the last commit."""
-        return self._engine.history.place.position.number if of_node else self._engine.applied_position
+        """The stream position of the last commit."""
+        history = self._engine.history
+        return history.place.stream_position(of_node=True) if of_node else history.applied()
 
     def _lock(self, name: str, patience_s: float) -> Slot | None:
         if self._database.system_keeper.is_detached:
@@ -124,6 +128,7 @@ class SessionSlots:
             raise unreadable(slot, f"It follows node {slot.node}.", "Connect to that node.")
         if not slot.run and self._engine.is_site:
             raise unreadable(slot, "A site does not keep the cluster's history.", "Connect to a voter.")
+        self.keeper.warn_below_level_5(slot)
 
     def create(
         self,
@@ -150,12 +155,21 @@ class SessionSlots:
                 raise OperationalError("the history of commits cannot be written", sqlstate="58030")
             source = self.keeper.cluster, engine.node_id, mark.run if self.follows_node else ""
             slot = Slot(
-                name, token, plugin, self.session.path.database, *source, is_temporary, mark.position.number, False
+                name,
+                token,
+                plugin,
+                self.session.path.database,
+                *source,
+                is_temporary,
+                mark.stream_position(of_node=True),
+                False,
             )
             self.keeper.live.add(token)
             self.keeper.submit("create", *slot)
             if (found := find_slot(engine, name)) is None or found.token != token:
                 raise exists
+            if not slot.run:
+                self.keeper.await_members()
             with engine.commit_lock:
                 begin()
                 start = self.newest(of_node=bool(slot.run))
@@ -230,7 +244,7 @@ class SessionSlots:
         with self.using(name) as slot:
             self.check_readable(slot)
             pairs = Options(zip(options[::2], options[1::2], strict=True))
-            decoder = Decoder(self.session, slot, slot.confirmed, pairs, "utf-8")
+            decoder = Decoder(self.session, slot, pairs, "utf-8")
             if decoder.plugin.is_binary and not is_binary:
                 hint = "Use pg_logical_slot_get_binary_changes or pg_logical_slot_peek_binary_changes."
                 raise NotSupportedError(f'output plugin "{slot.plugin}" produces binary output', hint=hint)
@@ -249,6 +263,33 @@ class SessionSlots:
             if confirms and decoder.last_commit > slot.confirmed:
                 self.confirm(slot, decoder.position)
         return rows
+
+    def emit(self, transaction: Transaction, is_transactional: bool, prefix: str, data: bytes) -> Lsn:
+        """``pg_logical_emit_message``. The result is the current LSN, because a message gets its own at the commit."""
+        if not self._engine.has_level_5():
+            hint = "Upgrade all members, and run ALTER CLUSTER UPGRADE."
+            raise NotSupportedError("a logical message requires feature level 5", hint=hint)
+        database, of_node = self.session.path.database, self.follows_node
+        if is_streamed(transaction, database, of_node=of_node):
+            if is_transactional:
+                note_message(transaction, database, prefix, data, is_transactional=True, of_node=of_node)
+            else:
+                self._locks.call(transaction, "run_once", self._commit_message, prefix, data)
+        lsn: Lsn = self._locks.call(transaction, "run_once", self._current_lsn)  # A replay must give the same result.
+        return lsn
+
+    def _current_lsn(self) -> Lsn:
+        return lsn_of(self.newest(of_node=self.follows_node))
+
+    def _commit_message(self, prefix: str, data: bytes) -> None:
+        own, outer_id = self._engine.begin(), commit_ids.current.set(None)  # That ID names the client's commit.
+        try:
+            database = self.session.path.database
+            note_message(own, database, prefix, data, is_transactional=False, of_node=self.follows_node)
+            self._database.commit(own, True)
+        finally:
+            commit_ids.current.reset(outer_id)
+            own.end()
 
     def describe(self) -> Iterator[dict[str, object]]:
         """The rows of ``pg_replication_slots``."""

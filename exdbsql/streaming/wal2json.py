@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from datetime import timedelta
 from typing import Any, Final, NamedTuple
 
@@ -49,6 +49,8 @@ class _Field(NamedTuple):
 class Relation(Constraints):
     """The columns of one table."""
 
+    is_sent = True
+
     def __init__(self, table: Table, source: CatalogSource, fields: list[_Field]) -> None:
         super().__init__(table, source.dictionary)
         key, (self.identity_kind, identity) = table.declared_primary_key, replica_identity(source.dictionary, table)
@@ -69,6 +71,10 @@ def _tables(options: Options, name: str, default: str) -> set[tuple[str | None, 
     return tables
 
 
+def _prefixes(options: Options, name: str) -> set[str]:
+    return {one.strip() for one in (options.pop(name, "") or "").split(",")} - {""}
+
+
 class Wal2json(Plugin[Relation]):
     """The changes of all tables, or of those that the options name."""
 
@@ -80,6 +86,9 @@ class Wal2json(Plugin[Relation]):
         self._actions = {one.strip() for one in (options.pop("actions", ",".join(_ACTIONS)) or "").split(",")}
         for action in self._actions.difference(_ACTIONS):
             raise invalid_argument(f'could not parse value "{action}" for parameter "actions"')
+        self._added_prefixes = _prefixes(options, "add-msg-prefixes")
+        self._filtered_prefixes = _prefixes(options, "filter-msg-prefixes")
+        self._last_header: Header | None = None
         self._quotes_numbers = options.flag("numeric-data-types-as-string")
         self.joins_messages = not options.flag("write-in-chunks") and self._is_first_format
         is_pretty = options.flag("pretty-print") and self._is_first_format
@@ -147,29 +156,41 @@ class Wal2json(Plugin[Relation]):
             return self._boundary('"C"', header)
         return f"{self._break}{self._tab}]{self._newline}}}".encode()
 
-    def changes(
-        self, header: Header, emptied: Sequence[Relation], changes: Iterable[Change[Relation] | None]
-    ) -> Iterator[bytes]:
-        """As in wal2json, format 1 has no truncations, and only inserts need no replica identity."""
-        about, comma = self._about(header) | {"lsn": f'"{Lsn(header.first)}"'}, ""
-        for one in emptied if "truncate" in self._actions and not self._is_first_format else ():
-            yield self._object({"action": '"T"', **about, "schema": one.schema, "table": one.name}).encode(
-                self.encoding
-            )
-        for change in changes:
-            if change is None or change[1] not in self._actions or not (change[1] == "insert" or change[0].identity):
-                yield b""
-                continue
-            relation, _, old, new = change
-            kind = "insert" if old is None else "delete" if new is None else "update"
-            names = {"schema": relation.schema, "table": relation.name}
-            if self._is_first_format:
-                text = self._object({"kind": f'"{kind}"', **names, **self._by_fact(relation, old, new)}, 2)
-                text, comma = f"{self._break}{self._tab * 2}{comma}{text}", ","
-            else:
-                action = f'"{kind[0].upper()}"'
-                text = self._object({"action": action, **about, **names, **self._by_column(relation, old, new)})
-            yield text.encode(self.encoding)
+    def _item(self, header: Header | None, lsn: int, kind: str, members: dict[str, str]) -> bytes:
+        """Encode a change, or without a `header` a message outside any transaction."""
+        if not self._is_first_format:
+            about = self._about(header) if header else {"xid": "null", "timestamp": "null"}
+            place = {"lsn": f'"{Lsn(lsn)}"'} if "lsn" in self._has else {}
+            text = self._object({"action": f'"{kind[0].upper()}"', **about, **place, **members})
+        elif header is None:
+            item = self._object({"kind": f'"{kind}"', **members}, 2)
+            text = self._object({"change": f"[{self._newline}{self._tab * 2}{item}{self._newline}{self._tab}]"})
+        else:
+            comma, self._last_header = "," * (header is self._last_header), header
+            text = self._break + self._tab * 2 + comma + self._object({"kind": f'"{kind}"', **members}, 2)
+        return text.encode(self.encoding)
+
+    def truncations(self, header: Header, emptied: Sequence[tuple[int, Relation]]) -> Iterator[tuple[int, bytes]]:
+        """As in wal2json, format 1 has none."""
+        for lsn, one in emptied if "truncate" in self._actions and not self._is_first_format else ():
+            yield lsn, self._item(header, lsn, "truncate", {"schema": one.schema, "table": one.name})
+
+    def change(self, header: Header, lsn: int, change: Change) -> Sequence[bytes]:
+        """As in wal2json, only inserts need no replica identity."""
+        relation, action, old, new = change
+        if action not in self._actions or not (action == "insert" or relation.identity):
+            return (b"",)
+        kind = "insert" if old is None else "delete" if new is None else "update"
+        values = (self._by_fact if self._is_first_format else self._by_column)(relation, old, new)
+        return (self._item(header, lsn, kind, {"schema": relation.schema, "table": relation.name, **values}),)
+
+    def message(self, header: Header | None, lsn: int, prefix: str, data: bytes) -> bytes:
+        """As in wal2json, the content ends at a zero byte. Bytes that are not UTF-8 are escaped."""
+        if prefix in self._filtered_prefixes or (self._added_prefixes and prefix not in self._added_prefixes):
+            return b""
+        content = data.partition(b"\0")[0].decode(errors="backslashreplace")
+        members = {"transactional": header is not None, "prefix": prefix, "content": content}
+        return self._item(header, lsn, "message", {key: _quoted(value) for key, value in members.items()})
 
     def _by_fact(self, relation: Relation, old: Row | None, new: Row | None) -> dict[str, str]:
         def lists(prefix: str, fields: list[_Field], row: Row, *keys: str) -> dict[str, str]:

@@ -4,7 +4,7 @@ A sealed verifier is the text ``SEALED$secret ID$ciphertext$key ID$ciphertext``.
 comes from the cluster secret, through scrypt. The second comes from ECIES (ephemeral ECDH on P-256, and HKDF-SHA-256)
 with the key of the site that lists the login. Without such a site, the last two fields are empty.
 
-The library loads slowly, so it is imported only when a cluster has sealed verifiers.
+The library loads slowly, so it is imported on first use.
 """
 
 import hashlib
@@ -76,7 +76,7 @@ class Keyring:
                 sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE,
                 hint="Set secret_file on every node that is not a confined site.",
             )
-        for_hub = _encrypt(self._keys[secret_id], verifier)
+        for_hub = encrypt(self._keys[secret_id], verifier.encode(), _CONTEXT)
         for_site = _encrypt_for_site(site_key, verifier) if site_key else b""
         return _PREFIX + "$".join(Sealed(secret_id, for_hub.hex(), key_id(site_key), for_site.hex()))
 
@@ -88,23 +88,25 @@ class Keyring:
 
         with suppress(InvalidTag, OSError, TypeError, ValueError):
             if (key := self._keys.get(sealed.secret_id)) is not None:
-                return _decrypt(key, bytes.fromhex(sealed.for_hub))
+                return decrypt(key, bytes.fromhex(sealed.for_hub), _CONTEXT).decode()
             if self._key_file and sealed.for_site:
                 return _decrypt_on_site(Path(self._key_file).read_bytes(), bytes.fromhex(sealed.for_site))
         return None
 
 
-def _encrypt(key: bytes, text: str) -> bytes:
+def encrypt(key: bytes, data: bytes, context: bytes = b"") -> bytes:
+    """Encrypt with AES-GCM and a random nonce."""
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
     nonce = os.urandom(_NONCE_BYTES)
-    return nonce + AESGCM(key).encrypt(nonce, text.encode(), _CONTEXT)
+    return nonce + AESGCM(key).encrypt(nonce, data, context)
 
 
-def _decrypt(key: bytes, data: bytes) -> str:
+def decrypt(key: bytes, data: bytes, context: bytes = b"") -> bytes:
+    """Reverse `encrypt`. Another key or context raises InvalidTag."""
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-    return AESGCM(key).decrypt(data[:_NONCE_BYTES], data[_NONCE_BYTES:], _CONTEXT).decode()
+    return AESGCM(key).decrypt(data[:_NONCE_BYTES], data[_NONCE_BYTES:], context)
 
 
 def _encrypt_for_site(site_key: str, text: str) -> bytes:
@@ -115,7 +117,7 @@ def _encrypt_for_site(site_key: str, text: str) -> bytes:
 
     ephemeral = ec.generate_private_key(ec.SECP256R1())
     point = ephemeral.public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
-    return point + _encrypt(_derive(ephemeral.exchange(ec.ECDH(), load_key(site_key)), point), text)
+    return point + encrypt(_derive(ephemeral.exchange(ec.ECDH(), load_key(site_key)), point), text.encode(), _CONTEXT)
 
 
 def _decrypt_on_site(pem: bytes, data: bytes) -> str | None:
@@ -126,7 +128,7 @@ def _decrypt_on_site(pem: bytes, data: bytes) -> str | None:
     if not isinstance(key, ec.EllipticCurvePrivateKey):
         return None
     shared = key.exchange(ec.ECDH(), ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), point))
-    return _decrypt(_derive(shared, point), data[_POINT_BYTES:])
+    return decrypt(_derive(shared, point), data[_POINT_BYTES:], _CONTEXT).decode()
 
 
 def _derive(shared: bytes, point: bytes) -> bytes:

@@ -1,12 +1,13 @@
-"""The replicated tables in which a database keeps state of its own.
+"""The tables in which a database keeps state of its own.
 
 No dictionary lists them, so SQL cannot name them. They have fixed, negative IDs. Their rows are versioned, certified,
-logged and backed up like any others.
+logged and backed up like those of any replicated table. The `EVENT_TABLES` are the exception.
 """
 
 from typing import Final
 
-from exdbsql.schema.model.table import REPLICATED, Column, StorageOption, Table, UniqueKey
+from exdbsql.schema.model.table import REPLICATED, Column, StorageOption, Table, TableKind, UniqueKey
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, BYTEA, TEXT, SqlType
 
 
@@ -54,7 +55,15 @@ SLOTS: Final = _table(
 )  # fmt: skip
 """The replication slots (:class:`~exdbsql.engine.txn.system.slots.Slot`). Backups leave them out."""
 
+EVENTS: Final = _table(-8, "exdb_events", "auto", 1, id=BIGINT, data=BYTEA)
+NODE_EVENTS: Final = replace(_table(-9, "exdb_node_events", "auto", 1, id=BIGINT, data=BYTEA), kind=TableKind.LOCAL)
+EVENT_TABLES: Final = {table.id: table for table in (EVENTS, NODE_EVENTS)}
+"""Their writes reach the history, and are never stored (:mod:`exdbsql.engine.txn.stream_events`)."""
+
+SYSTEM_TABLE_FUNCTIONS: Final = LARGE_OBJECT_FUNCTIONS | {"pg_logical_emit_message"}
+"""The functions that read or write system tables in the transaction of their statement."""
+
 SYSTEM_TABLES: Final = {
     table.id: table
     for table in (ASSIGNED_IDS, OUTCOMES, COUNTED_TABLES, UPDATE_COUNTS, LARGE_OBJECTS, LARGE_OBJECT_PAGES, SLOTS)
-}
+} | EVENT_TABLES

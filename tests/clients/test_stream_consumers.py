@@ -37,6 +37,11 @@ CHANGES = r"""
     ALTER TABLE w ADD e int DEFAULT 7
     UPDATE w SET v = 'v' WHERE k = 4
     INSERT INTO r VALUES (1)
+    INSERT INTO r VALUES (7, 'outbox'); SELECT pg_logical_emit_message(true, 'a', 'é"'); INSERT INTO r VALUES (6)
+    INSERT INTO r VALUES (8, 'outbox'); DELETE FROM r WHERE k = 8
+    INSERT INTO x VALUES (8, 8); DELETE FROM x WHERE k = 8; ALTER TABLE x ADD n int; INSERT INTO x VALUES (8, 8)
+    SELECT pg_logical_emit_message(false, 'b', '\x610062'::bytea)
+    SELECT pg_logical_emit_message(true, 'b', '')
     TRUNCATE r1
     INSERT INTO r VALUES (2)
     TRUNCATE r
@@ -132,7 +137,10 @@ def test_pgoutput_is_that_of_postgresql(both, binary):
     """Apart from OIDs, positions, times, and how often a table is described."""
 
     def messages(con):
-        found = peek(con, "pgoutput", "proto_version", "3", "publication_names", "q", "binary", binary)
+        found = peek(
+            con, "pgoutput", "proto_version", "3", "publication_names", "q", "binary", binary, "messages", binary
+        )
+        found = [one[:2] + one[10:] if one[:1] == b"M" else one for one in found]
         objects = "SELECT oid, relname FROM pg_class UNION SELECT oid, typname FROM pg_type"
         for oid, name in con.execute(
             f"SELECT * FROM ({objects}) o WHERE relname IN ('w', 'F', 'x', 'r', 'mood', 'small')"
@@ -155,8 +163,8 @@ def test_pgoutput_is_that_of_postgresql(both, binary):
         "include-xids=1 include-timestamp=1 include-lsn=1 pretty-print=1 include-pk=1",
         "include-type-oids=1 include-not-null=1 include-column-positions=1 include-pk=1",
         "include-schemas=0 include-types=0 include-transaction=0 include-pk=1",
-        "include-typmod=0",
-        "include-domain-data-type=1",
+        "include-typmod=0 add-msg-prefixes=a,c",
+        "include-domain-data-type=1 filter-msg-prefixes=a",
         "write-in-chunks=1 pretty-print=1",
         "add-tables=public.*,*.F filter-tables=*.x actions=update,truncate",
     ],

@@ -21,7 +21,7 @@ from exdbsql.engine.query.ir.statements import (
     as_tuple,
     events_of,
 )
-from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, uses_large_objects
+from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, uses_system_tables
 from exdbsql.engine.txn.lock_needs import key_columns
 from exdbsql.engine.txn.writes.conflicts import FEW_ROWS, arbiter_indexes
 from exdbsql.schema.isolation.lock_modes import PROBE, REPLACED, UPDATED
@@ -60,7 +60,7 @@ def conflict_mode(conflict: OnConflict, store: StoredTable) -> int:
 
 def calls_volatile(value: object) -> bool:
     """Whether plans or expressions call a volatile routine, or a function on large objects."""
-    return uses_large_objects(value) or any(routine.volatility == "volatile" for routine in called_routines(value))
+    return uses_system_tables(value) or any(routine.volatility == "volatile" for routine in called_routines(value))
 
 
 def reads_tables(clauses: object) -> bool:
@@ -81,7 +81,7 @@ def has_before_triggers(change: Change, event: str = "") -> bool:
 
 def is_observed(bound: BoundStatement, catalog: Catalog) -> bool:
     """Whether a routine or another part can see or change rows in between. Each row is then written before the next."""
-    if bound.uses_large_objects or may_change_a_row_twice(bound) or any(map(has_before_triggers, bound.changes)):
+    if bound.uses_system_tables or may_change_a_row_twice(bound) or any(map(has_before_triggers, bound.changes)):
         return True
     if bound.is_batch:  # COPY must know the line at which a routine fails.
         return bound.has_triggers or any(called_routines(evaluated_parts(bound)))

@@ -52,7 +52,7 @@ def compile_statement(
     routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
     # Any routine may call a volatile one, and so move the snapshot under a statement that writes or locks.
     acts = bool(routines and (bound.changes or locks_rows(evaluated_parts(bound))))
-    acts = acts or bound.uses_large_objects
+    acts = acts or bound.uses_system_tables
     needs_start = acts or any(routine.volatility == "volatile" for routine in routines)
     if needs_start or bound.reads_statement_start:
         use_statement_reads(module, bound)

@@ -231,7 +231,7 @@ class BoundStatement:
     tables: tuple[tuple[int, Plan | Change], ...] = ()
     reads_statement_start: bool = False
     is_batch: bool = False
-    uses_large_objects: bool = False
+    uses_system_tables: bool = False
     setting_changes: SettingChanges = "none"
 
     @property

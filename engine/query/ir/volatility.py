@@ -33,7 +33,7 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.ir.statements import BoundStatement, as_tuple
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.system_tables import LARGE_OBJECT_FUNCTIONS
+from exdbsql.schema.model.system_tables import SYSTEM_TABLE_FUNCTIONS
 
 _PARTIAL_FUNCTIONS: Final = frozenset(
     (
@@ -109,9 +109,9 @@ def called_routines(value: Any) -> Iterator[Routine]:
             yield from called_routines((item.machine.step, item.machine.final))
 
 
-def uses_large_objects(value: Any) -> bool:
-    """Whether a function on large objects is called. Like a volatile routine, it may write and move the snapshot."""
-    return not LARGE_OBJECT_FUNCTIONS.isdisjoint([item.name for item in walk(value) if type(item) is Call])
+def uses_system_tables(value: Any) -> bool:
+    """Whether a function on system tables is called. Like a volatile routine, it may write and move the snapshot."""
+    return not SYSTEM_TABLE_FUNCTIONS.isdisjoint([item.name for item in walk(value) if type(item) is Call])
 
 
 def _is_volatile_routine(item: object) -> bool:

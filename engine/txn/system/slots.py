@@ -7,7 +7,6 @@ from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.history.reader import Reader
-from exdbsql.engine.history.records import Position
 from exdbsql.engine.history.segments import Segment
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.state import EngineState
@@ -22,7 +21,7 @@ class Slot(NamedTuple):
         cluster: the cluster's ID in decimal, or "0" in a standalone database.
         node: the node that has created it.
         run: the run of that node's history that it follows, or "" if it follows the cluster's log.
-        confirmed: the position through which its consumer has the commits.
+        confirmed: the stream position through which its consumer has the commits.
     """
 
     name: str
@@ -36,10 +35,6 @@ class Slot(NamedTuple):
     confirmed: int
     is_lost: bool
 
-    def number_of(self, position: Position) -> int:
-        """A position as this slot counts it."""
-        return position.number if self.run else position.entry
-
     def reader(self, database: EngineState, after: int) -> Reader:
         """A reader of the commits that the slot follows."""
         return Reader(database.history, after, cluster=int(self.cluster), run=self.run)
@@ -47,7 +42,7 @@ class Slot(NamedTuple):
     def needs(self, segment: Segment) -> bool:
         """Whether the slot retains a segment."""
         is_followed = segment.run == self.run if self.run else str(segment.cluster) == self.cluster
-        return is_followed and self.number_of(segment.end) > self.confirmed
+        return is_followed and segment.stream_end(of_node=bool(self.run)) > self.confirmed
 
     def is_kept_by(self, database: EngineState) -> bool:
         """Whether a node retains the slot's history."""
@@ -68,13 +63,18 @@ def find_slot(database: EngineState, name: str) -> Slot | None:
     return None if row is None else Slot._make(row)
 
 
-def needed_indexes(database: EngineState) -> set[int]:
-    """The log indexes after which this node needs the history for the cluster's slots."""
+def needed_positions(database: EngineState) -> set[int]:
+    """The stream positions after which this node needs the history for the cluster's slots."""
     return {one.confirmed for one in all_slots(database) if one.is_kept_by(database) and not one.run}
 
 
 def follow_slots(database: EngineState) -> None:
-    """Retain the history that the slots need. The caller holds the commit lock."""
+    """Retain the history that the slots need, and let transactions collect events. The caller holds the commit lock."""
+    database.history.followed = frozenset(
+        (one.database, bool(one.run))
+        for one in all_slots(database)
+        if not one.is_lost and (not one.run or one.node == database.node_id)
+    )
     if slots := [one for one in all_slots(database) if one.is_kept_by(database)]:
         database.history.retain(SLOTS.name, lambda segment: any(one.needs(segment) for one in slots))
     else:
@@ -88,7 +88,8 @@ def changing(database: EngineState, command: Sequence[Any], position: int | None
         case ["create", *row] if list(map(type, row)) == _TYPES:
             slot = Slot._make(row)
             if find_slot(database, slot.name) is None:
-                writes[slot.name] = tuple(slot if slot.run else slot._replace(confirmed=position or 0))
+                start = slot.confirmed if slot.run else database.history.log_weights.position(position or 0)
+                writes[slot.name] = tuple(slot._replace(confirmed=start))
         case ["confirm" | "lose" | "drop" as action, bytes(token), int(confirmed)]:
             for slot in all_slots(database):
                 if slot.token == token:

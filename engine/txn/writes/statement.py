@@ -236,7 +236,7 @@ class Statement:
             if store.definition.foreign_keys and (own := txn.by_table.get(store)) is not None:
                 again = (new for key, new in zip(keys, new_keys, strict=True) if key in own.writes)
                 self.rewritten.setdefault(store, set()).update(again)
-        txn.write(store, writes)
+        txn.write(store, writes, moves_rows=bool(moved))
         if triggers.event == "UPDATE" and store.checked_indexes:
             unchecked = self._unchecked.setdefault(store, {})
             for key, old in olds.items():

@@ -119,6 +119,11 @@ IN_PYTHON: Final = {
         "_pg_truetypid(any, any) oid",
         "_pg_truetypmod(any, any) int4",
     ),
+    "logical_messages": tuple(
+        f"pg_logical_emit_message(bool, text, {content}{flush}) pg_lsn"
+        for content in ("text", "bytea")
+        for flush in ("", ", bool")
+    ),
     "object_addresses": (
         "pg_get_object_address(text, text[], text[]) classid oid, objid oid, objsubid int4",
         "pg_identify_object(oid, oid, int4) type text, schema text, name text, identity text",
@@ -200,7 +205,7 @@ _REFUSED: Final = """
     pg_event_trigger_ddl_commands pg_event_trigger_dropped_objects
     pg_event_trigger_table_rewrite_oid pg_event_trigger_table_rewrite_reason pg_extension_config_dump
     pg_get_catalog_foreign_keys pg_get_multixact_members pg_get_wal_resource_managers
-    pg_import_system_collations pg_last_committed_xact pg_log_backend_memory_contexts pg_logical_emit_message
+    pg_import_system_collations pg_last_committed_xact pg_log_backend_memory_contexts
     pg_ls_dir pg_mcv_list_items pg_nextoid pg_prepared_xact
     pg_promote pg_read_binary_file pg_read_file pg_read_file_old pg_reload_conf pg_replication_origin_advance
     pg_replication_origin_create pg_replication_origin_drop pg_replication_origin_oid pg_replication_origin_progress

@@ -6,7 +6,7 @@ An LSN is the shifted index of an entry in the cluster's log, and not a number o
 from datetime import timedelta
 from ipaddress import ip_address
 
-from exdbsql.engine.history.records import LSN_SHIFT
+from exdbsql.engine.history.weights import LSN_SHIFT
 from exdbsql.monitoring.status import cluster_status
 from exdbsql.monitoring.status_types import ClusterStatus
 from exdbsql.schema import sqlstate
@@ -29,6 +29,9 @@ class NodeViews:
         replication = self._database.replication
         return self._cluster() if replication is not None and replication.is_standby() else None
 
+    def _lsn_at(self, index: int) -> str:
+        return _lsn(self._database.engine.history.log_weights.position(index))
+
     def identity(self) -> Rows:
         """``pg_control_system``. The system identifier is the ID of the cluster."""
         digits = cluster.cluster_id if (cluster := self._cluster()) else None
@@ -38,16 +41,18 @@ class NodeViews:
         """``pg_current_wal_lsn``, as a new replication slot of the session would count it."""
         engine = self._database.engine
         if (cluster := self._cluster()) and self._session.settings.get("replication_slot_scope") == "cluster":
-            return _lsn(max(cluster.commit, engine.applied_position))  # The status may be older.
-        return _lsn(engine.history.place.position.number + (0 if engine.history.is_recording else engine.head[0]))
+            return self._lsn_at(max(cluster.commit, engine.applied_position))  # The status may be older.
+        return _lsn(
+            engine.history.place.stream_position(of_node=True) + (0 if engine.history.is_recording else engine.head[0])
+        )
 
     def received_position(self) -> str | None:
         """``pg_last_wal_receive_lsn``. It is NULL unless ``pg_is_in_recovery()``."""
-        return _lsn(cluster.commit) if (cluster := self._standby()) else None
+        return self._lsn_at(cluster.commit) if (cluster := self._standby()) else None
 
     def replayed_position(self) -> str | None:
         """``pg_last_wal_replay_lsn``. It is NULL unless ``pg_is_in_recovery()``."""
-        return _lsn(cluster.applied) if (cluster := self._standby()) else None
+        return self._lsn_at(cluster.applied) if (cluster := self._standby()) else None
 
     def pause_state(self) -> str:
         """``pg_get_wal_replay_pause_state``. Nothing can pause a node."""
@@ -66,7 +71,7 @@ class NodeViews:
                     "client_addr" if _is_ip_address(host) else "client_hostname": host,
                     "client_port": port,
                     "state": "streaming",
-                    "replay_lsn": None if one.applied is None else _lsn(one.applied),
+                    "replay_lsn": None if one.applied is None else self._lsn_at(one.applied),
                     "replay_lag": None if one.lag_s is None else timedelta(seconds=one.lag_s),
                     "sync_priority": one.rank,
                     "sync_state": "quorum" if one.rank else "async",
@@ -79,12 +84,12 @@ class NodeViews:
         for one in cluster.members:
             if one.is_leader and one.state == "active" and not one.is_self:
                 host, port = _host_and_port(one.address)
-                position = {"received_tli": cluster.term, "latest_end_lsn": _lsn(cluster.commit)}
+                position = {"received_tli": cluster.term, "latest_end_lsn": self._lsn_at(cluster.commit)}
                 yield {"status": "streaming", "sender_host": host, "sender_port": port, **position}
 
 
-def _lsn(index: int) -> str:
-    return "{:X}/{:X}".format(*divmod(index << LSN_SHIFT, 2**32))
+def _lsn(position: int) -> str:
+    return "{:X}/{:X}".format(*divmod(position << LSN_SHIFT, 2**32))
 
 
 def _host_and_port(address: str) -> tuple[str, int | None]:

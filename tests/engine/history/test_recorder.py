@@ -61,7 +61,7 @@ class Recorded:
 
     def reader(self):
         self.history.flush()
-        return Reader(self.history, self.start.position.number, run=self.start.run)
+        return Reader(self.history, self.start.stream_position(of_node=True), run=self.start.run)
 
     def changes(self):
         parts = (part for commit, _ in self.reader().read() for part in commit.parts())

@@ -9,6 +9,7 @@ from exdbsql.cluster.transport.wire import SITE_FRAME_LIMIT
 from exdbsql.replication import replicator
 from exdbsql.replication.ranges.grants import RANGES, RangeRequest, upcoming_of
 from exdbsql.replication.site_commands import SiteCommands
+from exdbsql.replication.state_machine import EVENT_KEY, EVENT_KEY_END
 from waiting import DEADLINE_S, eventually
 
 from ..confined_chain import confined_chain
@@ -116,6 +117,26 @@ def test_notifications_do_not_cross_the_gate(chain, monkeypatch):
     shared = range(logs[SITE].base_index + 1, logs[SITE].last_index + 1)
     sent, got = (b"".join(log.entry(index).data for index in shared) for log in logs)
     assert (sent.count(b"private row"), got.count(b"private row"), len(got)) == (4, 0, len(sent))
+
+
+def test_a_site_cannot_read_the_events_of_the_change_stream(chain, monkeypatch):
+    monkeypatch.setattr(replicator, "ENTRY_BYTES", 2000)
+    hub, site = (chain.made.databases[node].engine for node in (HUB, SITE))
+    hub.placement.spill_bytes = 50_000
+    chain.run(HUB, "SELECT pg_create_logical_replication_slot('s', 'wal2json')")
+    for size in 0, 3000, 100_000:
+        text = f"'private row' || repeat('x', {size})"
+        outbox = f"INSERT INTO item VALUES (0, {text})", "DELETE FROM item WHERE id = 0"
+        emit = f"SELECT pg_logical_emit_message(true, 'p', {text})"
+        chain.everywhere("BEGIN", *outbox, emit, SELL, "NOTIFY n, 'private row'", "COMMIT")
+    assert str(chain.run(HUB, "SELECT pg_logical_slot_get_changes('s', NULL, NULL)")).count("private row") == 6
+    chain.everywhere("SELECT 1")
+    logs = [chain.node(node)._runtime.replica.core.log for node in (HUB, SITE)]
+    shared = range(logs[SITE].base_index + 1, logs[SITE].last_index + 1)
+    sent, got = ([log.entry(index).data for index in shared] for log in logs)
+    keys = [data[1:EVENT_KEY_END] for data in sent if data.startswith(EVENT_KEY)]
+    assert len(keys) == 3 and not any(secret in b"".join(got) for secret in (b"private row", *keys))
+    assert site.history.applied() == hub.history.applied()
 
 
 def test_the_log_carries_no_node_local_rows(chain, monkeypatch):

@@ -38,3 +38,8 @@ def set_replica_identity(g):
         kind += " " + g.lookup(f"SELECT quote_ident(relname) FROM {indexes}")[0]
     yield f"ALTER TABLE {table} REPLICA IDENTITY {kind}"
     yield "SELECT relname, relreplident FROM pg_class WHERE relreplident IN ('f', 'i')"
+
+
+@feature(0.3)
+def emit_message(g):
+    return f"SELECT pg_logical_emit_message({g.chance(0.7)}, 'p', count(*)::text) IS NULL FROM {g.table()}"

@@ -38,6 +38,10 @@ class Follower:
         self.copy = Database(new_dictionary())
         load(self.copy, chunks)
         self.player, self.position = Player(self.copy, kinds), self.mark.position
+        self.weights = self.mark.weights
+
+    def reader(self, history, **source):
+        return Reader(history, self.position.in_stream(self.weights, of_node="run" in source), **source)
 
     def follow(self, reader, engine):
         for commit, _ in reader.read():
@@ -47,7 +51,7 @@ class Follower:
                     raise Violation(f"the replay differs from the old rows of {store.name}")
             self.player.play(commit)
             self.player.finish()
-            self.position = commit.position
+            self.position, self.weights = commit.position, commit.weights
         if engine.applied_position >= self.position.entry and not engine.exchange.is_installing:
             for name, store in engine.tables.items():
                 if store.kind in self.player.kinds and _contents(store) != _contents(self.copy.tables[name]):
@@ -92,6 +96,8 @@ class Histories(StagedDurableExchanges):
             patch.object(SegmentFiles, "sync", sync),
             patch.object(writer, "SEGMENT_BYTES", 8000),
             patch.object(NodeStorage, "_saves_disk", lambda _: True),  # This world activates no feature level.
+            patch("exdbsql.replication.state_machine.LEVEL_5_FORMS", 0),  # Its commits have weights all the same.
+            patch("exdbsql.replication.replicator.LEVEL_5_FORMS", 0),
         ):
             super().run()
 
@@ -143,12 +149,12 @@ class Histories(StagedDurableExchanges):
             if any(one.skips and one.start.number > after for one in history.segments()):
                 follower.player.kinds = {TableKind.LOCAL, TableKind.DISTRIBUTED}
                 if follower.copy.dictionary.to_sql() != engine.dictionary.to_sql() or any(
-                    commit.ddl for commit, _ in Reader(history, after, run=follower.mark.run).read()
+                    commit.ddl for commit, _ in follower.reader(history, run=follower.mark.run).read()
                 ):
-                    follower.position = history.place.position
+                    follower.position, follower.weights = history.place.position, history.place.weights
                     follower.player.kinds = ()
                 del self._followers[engine.node_id]
-            follower.follow(Reader(history, follower.position.number, run=follower.mark.run), engine)
+            follower.follow(follower.reader(history, run=follower.mark.run), engine)
             self.counts["replayed"] += 1
         elif not engine.exchange.is_installing:
             self._followers[engine.node_id] = Follower(engine, set(TableKind))
@@ -159,9 +165,9 @@ class Histories(StagedDurableExchanges):
             if not engine.exchange.is_installing:
                 self._consumers[cluster] = Follower(engine, {REPLICATED})
         elif self._dice.random() < 0.3:
-            reader = Reader(history, consumer.position.entry, cluster=cluster)
+            reader = consumer.reader(history, cluster=cluster)
             for peer in [one.machine.engine for one in self.alive() if one.machine.engine is not engine]:
-                ask = partial(copies.answer, peer.history, peer.applied_position)
+                ask = partial(copies.answer, peer.history, peer.history.applied())
                 while (gap := reader.first_gap()) is not None and copies.copy_after(history, gap, ask):
                     self.counts["copied"] += 1
             try:

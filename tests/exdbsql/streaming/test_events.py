@@ -1,0 +1,219 @@
+"""The LSNs of changes, transient rows and logical messages, alone and in a cluster."""
+
+import json
+import random
+from contextlib import suppress
+
+import pytest
+
+import exdbsql
+from exdbsql.engine.history.weights import LogWeights
+from exdbsql.engine.txn import stream_events
+from exdbsql.schema.model.system_tables import EVENT_TABLES
+from exdbsql.streaming import changes
+
+from ..durable import crashed, opened
+from ..real_nodes import nodes
+from .test_slots import CREATE, run
+
+OUTBOX = "CREATE TABLE o (k int PRIMARY KEY, u int UNIQUE)"
+EMIT = "SELECT pg_logical_emit_message"
+LAG = "SELECT pg_current_wal_lsn() - restart_lsn FROM pg_replication_slots"
+
+
+def numbered(con, verb="get", slot="s", options=""):
+    """The LSN and the object of each message. The LSNs must rise."""
+    changes = f"pg_logical_slot_{verb}_changes('{slot}', NULL, NULL, 'format-version', '2'{options})"
+    rows = [(lsn, json.loads(data)) for lsn, data in run(con, f"SELECT lsn - '0/0', data FROM {changes}")]
+    assert [lsn for lsn, _ in rows] == sorted(dict(rows))
+    return rows
+
+
+def values(change, field):
+    return tuple(one["value"] for one in change.get(field, ()))
+
+
+def brief(con, **options):
+    """Each message as its action, and its key or content."""
+    return " ".join(
+        one["action"] + str([*values(one, "columns"), *values(one, "identity"), one.get("content", "")][0])
+        for _, one in numbered(con, **options)
+    )
+
+
+@pytest.fixture
+def outbox(database):
+    run(con := database.connect(), f"{OUTBOX}; INSERT INTO o VALUES (9, 9); {CREATE}")
+    yield con
+    assert not any(database.engine.tables_by_id[one].count() for one in EVENT_TABLES)
+
+
+BRIEF = "INSERT INTO o VALUES (1, 1); DELETE FROM o WHERE k = 1"
+TRANSACTIONS = {
+    BRIEF: "I1 D1",
+    f"{BRIEF}; {BRIEF}; INSERT INTO o VALUES (1)": "I1 D1 I1 D1 I1",
+    "INSERT INTO o VALUES (3), (2), (1); DELETE FROM o WHERE k IN (1, 3)": "I3 D3 I2 I1 D1",
+    f"INSERT INTO o VALUES (2); SAVEPOINT a; {BRIEF}; {EMIT}(true, 'p', 'a'); ROLLBACK TO a": "I2",
+    "INSERT INTO o VALUES (1); SAVEPOINT a; DELETE FROM o; ROLLBACK TO a": "I1",
+    "INSERT INTO o VALUES (1); UPDATE o SET k = 2 WHERE k = 1": "I2",
+    "UPDATE o SET u = 1; DELETE FROM o": "D9",
+    "UPDATE o SET k = 1; DELETE FROM o": "D9",
+    f"INSERT INTO o VALUES (2); {BRIEF}; UPDATE o SET u = 1 WHERE k = 2": "I1 D1 I2",
+    f"{BRIEF}; UPDATE o SET u = 1": "D9 I1 D1 I9",
+    f"{BRIEF}; UPDATE o SET u = 2": "U9 I1 D1",
+    f"{BRIEF}; TRUNCATE o": "T I1 D1",
+    f"{BRIEF}; DROP TABLE o": "I1 D1",
+    "UPDATE o SET u = 1; ALTER TABLE o ADD r float DEFAULT random(); DELETE FROM o": "D9",
+    "CREATE TABLE n (k int PRIMARY KEY); INSERT INTO n VALUES (1); DELETE FROM n; ALTER TABLE n RENAME TO m": "I1 D1",
+    f"CREATE TEMP TABLE n (k int); INSERT INTO n VALUES (5); DELETE FROM n; {BRIEF}": "I1 D1",
+    f"{EMIT}(true, 'p', 'a'); {BRIEF}; {EMIT}(true, 'p', 'b'); INSERT INTO o VALUES (2)": "Ma I1 D1 Mb I2",
+    f"SET TRANSACTION READ ONLY; {EMIT}(true, 'p', g::text::bytea) FROM generate_series(1, 2) g": "M1 M2",
+}
+
+
+@pytest.mark.parametrize("script", TRANSACTIONS)
+def test_a_transaction(outbox, script):
+    run(outbox, f"BEGIN; {script}; COMMIT")
+    assert brief(outbox) == f"B {TRANSACTIONS[script]} C"
+
+
+def test_a_transient_row_has_the_columns_of_its_time(outbox):
+    alter = "ALTER TABLE o DROP u, ADD w text"
+    run(outbox, f"BEGIN; {BRIEF}; SAVEPOINT a; {alter}; ROLLBACK TO a; {alter}; {BRIEF}; COMMIT")
+    inserted = [one["columns"][1] for _, one in numbered(outbox) if one["action"] == "I"]
+    assert [(one["name"], one["value"]) for one in inserted] == [("u", 1), ("w", "1")]
+
+
+def test_a_message_outside_a_transaction_survives_a_rollback(outbox):
+    [(lsn,)] = run(outbox, f"BEGIN; {EMIT}(true, 'p', 'a'); {EMIT}(false, 'p', 'b') - '0/0'")
+    run(outbox, "ROLLBACK")
+    assert numbered(outbox) == [(lsn, {"action": "M", "transactional": False, "prefix": "p", "content": "b"})]
+
+
+def test_a_replayed_transaction_sends_its_events_once(database, outbox):
+    run(outbox, f"BEGIN ISOLATION LEVEL READ COMMITTED; {EMIT}(true, 'p', 'a'); UPDATE o SET u = u + 1")
+    run(outbox, f"{EMIT}(false, 'p', 'b'); {BRIEF}")
+    run(database.connect(), "UPDATE o SET u = 20")
+    run(outbox, "COMMIT")
+    assert brief(outbox) == "Mb B U9 C B Ma U9 I1 D1 C"
+
+
+def test_a_commit_fails_if_another_has_taken_the_value_of_its_transient_row(database, outbox):
+    for value, outcome in (2, suppress()), (1, pytest.raises(exdbsql.ConflictError)):
+        run(outbox, f"BEGIN; {BRIEF}")
+        run(database.connect(), f"INSERT INTO o VALUES ({value + 10}, {value})")
+        with outcome:
+            run(outbox, "COMMIT")
+    assert brief(outbox) == "B I12 C B I1 D1 C B I11 C"
+
+
+def test_only_a_slot_of_the_database_causes_events(database, outbox, monkeypatch):
+    run(outbox, "CREATE DATABASE d")
+    with monkeypatch.context() as patch:
+        patch.delattr(stream_events, "Events")
+        run(other := database.connect("d"), f"{OUTBOX}; BEGIN; {BRIEF}; {EMIT}(true, 'p', 'a'); COMMIT")
+    run(other, f"""{CREATE.replace("'s'", "'d'")}; BEGIN; {BRIEF}; {EMIT}(true, 'p', 'b'); COMMIT""")
+    assert (brief(outbox), brief(other, slot="d")) == ("", "B I1 D1 Mb C")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("few", [0, 2**20])
+@pytest.mark.parametrize("rule", ["UNIQUE (u)", "EXCLUDE (u WITH =)"])
+def test_random_transactions_keep_a_subscribers_constraints(database, monkeypatch, few, rule):
+    monkeypatch.setattr(changes, "SMALL_BYTES", few)
+    con, chance, copy = database.connect(), random.Random(few), {}
+    run(con, f"CREATE TABLE o (k int PRIMARY KEY, u int, tag serial, {rule}); {CREATE}")
+    for _ in range(25):
+        run(con, "BEGIN")
+        new_keys, fresh = set(range(5)) - copy.keys(), set()
+        for _ in range(12):
+            k, n = chance.randrange(5), chance.randrange(5)
+            insert, delete = f"INSERT INTO o VALUES ({k}, {n})", f"DELETE FROM o WHERE k = {k}"
+            sql = chance.choice([insert, delete, f"UPDATE o SET {chance.choice('ku')} = {n} WHERE k = {k}"])
+            try:
+                tags = run(con, f"SAVEPOINT a; {sql} RETURNING tag")
+                fresh.update(tags if sql is insert and k in new_keys else ())
+            except exdbsql.IntegrityError:
+                run(con, "ROLLBACK TO a")
+        run(con, "COMMIT")
+        for _, change in numbered(con):
+            for key in values(change, "identity"):
+                del copy[key]
+            if row := values(change, "columns"):
+                assert not any(row[0] == other[0] or row[1] == other[1] for other in copy.values())
+                copy[row[0]] = row
+                fresh.discard(row[2:])
+        assert sorted(copy.values()) == run(con, "SELECT * FROM o ORDER BY k") and not fresh
+
+
+def test_a_filter_does_not_change_the_lsns(outbox):
+    run(outbox, "CREATE TABLE p (k int); BEGIN; INSERT INTO p VALUES (1), (2); INSERT INTO o VALUES (1); COMMIT")
+    every = numbered(outbox, "peek")
+    assert numbered(outbox, options=", 'add-tables', '*.o'") == [one for one in every if one[1].get("table") != "p"]
+
+
+def test_a_position_inside_a_transaction_resends_it(outbox):
+    run(outbox, "INSERT INTO o SELECT generate_series(10, 1500); UPDATE o SET u = k")
+    every = numbered(outbox, "peek")
+    run(outbox, f"SELECT pg_replication_slot_advance('s', '0/0'::pg_lsn + {every[-2][0] + 1})")
+    assert numbered(outbox) == every[-1494:]
+
+
+def check_lag(con, rows):
+    run(con, f"CREATE TABLE w AS SELECT repeat(md5(g::text), 30) FROM generate_series(1, {rows}) g")
+    assert 900 * rows < run(con, LAG)[0][0] < 1200 * rows
+    assert len(numbered(con)) == rows + 2 and run(con, LAG)[0][0] < 1000
+
+
+def test_the_lag_counts_bytes(outbox):
+    check_lag(outbox, 1200)
+
+
+def test_events_and_lsns_survive_a_crash(tmp_path):
+    with opened(tmp_path / "data") as database:
+        run(con := database.connect(), f"{OUTBOX}; {CREATE}; INSERT INTO o SELECT generate_series(10, 500); CHECKPOINT")
+        with database.engine.history.writer.lock:  # Only the log has these commits.
+            run(con, f"BEGIN; {BRIEF}; COMMIT; {EMIT}(true, 'p', 'a'); {EMIT}(false, 'p', 'b')")
+            copy = crashed(tmp_path / "data")
+        before = numbered(con, "peek")
+    with opened(copy) as database:
+        run(con := database.connect(), "DELETE FROM o WHERE k = 10")
+        assert numbered(con)[:-3] == before and len(before) == 493 + 4 + 3 + 1
+
+
+def test_old_sums_of_weights_are_lower_bounds():
+    weights = LogWeights()
+    for index in range(1, 10_000):
+        weights.weigh(index, 256)
+    sums = list(map(weights.through, range(10_000)))
+    assert sums == sorted(sums) and all(map(int.__le__, sums, range(10_000))) and sums[-2000] == 8000
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mode", [0, exdbsql.EARLY_DATA_SEND])
+def test_all_voters_send_the_same(tmp_path, mode):
+    schema = f"{OUTBOX}; CREATE TABLE p (k int PRIMARY KEY); CREATE LOCAL TABLE l (k int PRIMARY KEY)"
+    with nodes(tmp_path, (1, 1, 1), schema, is_disk=True, mode_mask=mode) as cluster:
+        run(con := cluster.connect(0), f"INSERT INTO o VALUES (9, 9); {CREATE}")
+        check_lag(con, 6000)
+        run(own := cluster.connect(0), "SET replication_slot_scope = node;" + CREATE.replace("'s'", "'n'"))
+        cluster.databases[0].engine.placement.spill_bytes = 200_000
+        local = "INSERT INTO l VALUES (1), (2); DELETE FROM l"
+        for script in (
+            f"INSERT INTO p VALUES (0); UPDATE o SET u = 8; {local}",
+            f"{BRIEF}; {local}; ALTER TABLE o ADD x text; NOTIFY c; {EMIT}(true, 'p', 'a'); {EMIT}(false, 'p', 'b')",
+            "SAVEPOINT a; INSERT INTO p SELECT generate_series(1, 200); ROLLBACK TO a;"
+            "INSERT INTO p SELECT generate_series(300, 1, -1)",
+            "INSERT INTO o SELECT g, g, repeat('x', 500) FROM generate_series(2009, 10, -1) g; DELETE FROM o WHERE k > 9",
+        ):
+            run(con, f"BEGIN; {script}; COMMIT")
+        run(own, f"{EMIT}(true, 'p', 'n')")
+        sent = numbered(con, "peek")
+        assert len(sent) == 4 + 6 + 302 + 4002
+        for node in range(3):
+            cluster.crash(node)
+            cluster.start(node)
+            cluster.ready()
+            assert numbered(cluster.connect(node), "peek") == sent
+            assert not any(cluster.databases[node].engine.tables_by_id[one].count() for one in EVENT_TABLES)
+        assert brief(cluster.connect(0), slot="n") == "B I1 D1 I2 D2 C " * 2 + "B Mn C"
