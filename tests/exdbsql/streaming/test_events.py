@@ -2,7 +2,7 @@
 
 import json
 import random
-from contextlib import suppress
+from contextlib import nullcontext
 
 import pytest
 
@@ -99,7 +99,7 @@ def test_a_replayed_transaction_sends_its_events_once(database, outbox):
 
 
 def test_a_commit_fails_if_another_has_taken_the_value_of_its_transient_row(database, outbox):
-    for value, outcome in (2, suppress()), (1, pytest.raises(exdbsql.ConflictError)):
+    for value, outcome in (2, nullcontext()), (1, pytest.raises(exdbsql.ConflictError)):
         run(outbox, f"BEGIN; {BRIEF}")
         run(database.connect(), f"INSERT INTO o VALUES ({value + 10}, {value})")
         with outcome:
@@ -198,12 +198,11 @@ def test_all_voters_send_the_same(tmp_path, mode):
         check_lag(con, 6000)
         run(own := cluster.connect(0), "SET replication_slot_scope = node;" + CREATE.replace("'s'", "'n'"))
         cluster.databases[0].engine.placement.spill_bytes = 200_000
-        local = "INSERT INTO l VALUES (1), (2); DELETE FROM l"
+        local, load = "INSERT INTO l VALUES (1), (2); DELETE FROM l", "INSERT INTO p SELECT generate_series"
         for script in (
             f"INSERT INTO p VALUES (0); UPDATE o SET u = 8; {local}",
             f"{BRIEF}; {local}; ALTER TABLE o ADD x text; NOTIFY c; {EMIT}(true, 'p', 'a'); {EMIT}(false, 'p', 'b')",
-            "SAVEPOINT a; INSERT INTO p SELECT generate_series(1, 200); ROLLBACK TO a;"
-            "INSERT INTO p SELECT generate_series(300, 1, -1)",
+            f"SAVEPOINT a; {load}(1, 200); ROLLBACK TO a; {load}(300, 1, -1)",
             "INSERT INTO o SELECT g, g, repeat('x', 500) FROM generate_series(2009, 10, -1) g; DELETE FROM o WHERE k > 9",
         ):
             run(con, f"BEGIN; {script}; COMMIT")
