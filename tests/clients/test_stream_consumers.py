@@ -177,6 +177,8 @@ def test_wal2json_is_that_of_the_plugin(both, version, options):
             [*peek(con, "wal2json", "format-version", version, *re.findall("[^ =]+", options)), b""]
         ).decode()
         text = re.sub(r'("(xid|lsn|nextlsn|timestamp)": ?)[^,}]+|\d{5,}', r"\1#", text)
+        if con is both[1]:  # The plugin writes invalid JSON for a message outside a transaction.
+            text = re.sub(r'("change": ?\[\s*),', r"\1", text)
         text = re.sub(r'{"action":"T"[^}]*"table":"r"}~', "", text)
         return re.sub(r'{[^{]*"change": ?\[[\s~]*]\s*}~|{"action":"B"[^}]*}~{"action":"C"[^}]*}~', "", text).split("~")
 
