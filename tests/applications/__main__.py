@@ -28,8 +28,6 @@ ROOT = Path(__file__).resolve().parents[2]
 JOURNEYS = Path(__file__).resolve().parent / "journeys"
 NAMES = sorted(script.parent.name for script in JOURNEYS.glob("*/run.sh"))
 FILLED = sorted(script.parent.name for script in JOURNEYS.glob("*/fill.sql"))
-RELEASED = [name for name in NAMES if name not in ("pg_activity", "pg_recvlogical", "pgadmin", "unleash")]
-"""The others need features that the latest release lacks."""
 INSTALL_TIMEOUT_S = 1200
 RUN_TIMEOUT_S = 1800
 
@@ -74,7 +72,7 @@ def main():
     parser.add_argument("--replay", action="store_true", help="time their statements on full tables beside PostgreSQL")
     parser.add_argument("--upgrade", action="store_true", help="run them on the latest release, upgrade, dump, restore")
     options = parser.parse_args()
-    known = FILLED if options.replay else RELEASED if options.upgrade else NAMES
+    known = FILLED if options.replay else NAMES
     server = next((mode for mode in ("replay", "postgresql", "upgrade") if getattr(options, mode)), "exdbsql")
     if unknown := [name for name in options.names if name not in known]:
         parser.error(f"unknown application {unknown[0]}; choose from {', '.join(known)}")

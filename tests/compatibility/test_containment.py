@@ -128,7 +128,7 @@ def test_the_optional_fields_that_level_1_lacks():
     ("pattern", "exempt"),
     [
         (r"(first|second|third|earlier|previous|older|former) release|older (node|member|leader)", None),
-        (r"e820670|2b5eeb6|9c5b04e|c407822|feature level [01]|(during|in) a rolling upgrade", None),
+        (r"e820670|2b5eeb6|9c5b04e|c407822|8b4e247|feature level [01]|(during|in) a rolling upgrade", None),
         (r"(?<![\d.])0\.[1-3]\.[01x]\b", "performance.md"),  # A benchmark may compare with a release.
         (r"(?<!Features: )\blevel \d", "contributing.md"),  # It tells which level a new form needs.
     ],

@@ -1,4 +1,4 @@
-"""The release refuses to create a default that exceeds the limits of its column, but its nodes can keep one."""
+"""Release 0.3.0 refuses to create a default that exceeds the limits of its column, but its nodes can keep one."""
 
 import pytest
 import released
@@ -30,9 +30,11 @@ def state_of(cluster, node):
         return con.execute(STATE).fetchall()
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_a_released_node_applies_and_recovers_an_oversized_default(tmp_path):
-    with released.running(tmp_path / "cluster", SCHEMA, is_disk=True, upgraded={0}) as cluster:
+    with released.running(
+        tmp_path / "cluster", SCHEMA, is_disk=True, upgraded={0}, commit=released.LEVEL_3_COMMIT
+    ) as cluster:
         with cluster.connect_consistent(0) as con:
             con.autocommit = True
             for text in CHANGES:

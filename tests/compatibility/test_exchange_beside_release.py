@@ -2,6 +2,7 @@
 
 import pytest
 import released
+from long_runs import soak
 
 import exdbsql
 import loopback
@@ -12,7 +13,7 @@ ROWS = 5000
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "commit", [released.LEVEL_2_COMMIT, pytest.param(released.LEVEL_3_COMMIT, marks=pytest.mark.soak)]
+    "commit", [released.LEVEL_2_COMMIT, soak(released.LEVEL_3_COMMIT), soak(released.LEVEL_4_COMMIT)]
 )
 def test_rows_travel_in_both_directions_and_survive_upgrade_crash_and_downgrade(tmp_path, commit):
     cluster = released.MixedCluster(tmp_path)

@@ -13,7 +13,7 @@ SLOT = "SELECT pg_create_logical_replication_slot('s', 'wal2json')"
 @pytest.mark.slow
 def test_they_begin_after_a_rolling_upgrade(tmp_path):
     cluster, archive = released.MixedCluster(tmp_path / "cluster"), tmp_path / "archive"
-    cluster.upgraded = {0, 1}
+    cluster.commit, cluster.upgraded = released.LEVEL_3_COMMIT, {0, 1}
     cluster.initialize(loopback.free_ports(6).start, "CREATE TABLE t (n int)", is_disk=True)
     with (cluster.folder / "node0.toml").open("a") as file:
         file.write(f"\n[archive]\nurl = '{archive}'\n")
@@ -34,6 +34,7 @@ def test_they_begin_after_a_rolling_upgrade(tmp_path):
         run(1, SLOT)
         run(0, "INSERT INTO t VALUES (3) RETURNING n")
         assert run(2, "SELECT count(*) FROM pg_logical_slot_get_changes('s', NULL, NULL)") == [(1,)]
+        assert cluster.status(0)["cluster"]["feature_level"] == 4
         assert cluster.terminate(0) == 0
     finally:
         cluster.stop()

@@ -2,6 +2,7 @@
 
 import pytest
 import released
+from long_runs import soak
 
 import exdbsql
 import forked
@@ -133,7 +134,14 @@ with exdbsql.connect(sys.argv[1]) as con:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "commit", [released.COMMIT, released.LEVEL_1_COMMIT, released.LEVEL_2_COMMIT, released.LEVEL_3_COMMIT]
+    "commit",
+    [
+        released.COMMIT,
+        released.LEVEL_1_COMMIT,
+        released.LEVEL_2_COMMIT,
+        soak(released.LEVEL_3_COMMIT),
+        released.LEVEL_4_COMMIT,
+    ],
 )
 def test_released_clients_and_shells(server, commit):
     lines = released.run(CLIENT, server, len(SENT), commit=commit).splitlines()
@@ -147,7 +155,7 @@ def test_released_clients_and_shells(server, commit):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("commit", [released.LEVEL_2_COMMIT, released.LEVEL_3_COMMIT])
+@pytest.mark.parametrize("commit", [released.LEVEL_2_COMMIT, soak(released.LEVEL_3_COMMIT), released.LEVEL_4_COMMIT])
 def test_a_release_takes_a_backup_of_a_later_level_but_refuses_to_restore_it(server, tmp_path, commit):
     code = """
 exdbsql.connect(sys.argv[1]).backup(sys.argv[2])
@@ -157,5 +165,5 @@ except exdbsql.NotSupportedError as error:
     print(error)
 """
     paths = tmp_path / "backup", tmp_path / "to"
-    assert "has format 3" in released.run(code, server, *paths, commit=commit)
+    assert "has format 4" in released.run(code, server, *paths, commit=commit)
     exdbsql.restore(*paths)

@@ -4,6 +4,7 @@ import level_3_database as level_3
 import pytest
 import released
 import sample_database as sample
+from long_runs import soak
 from test_upgrade_guide import query
 
 HUB, SITE = 0, 1
@@ -31,8 +32,9 @@ def check(cluster, end):
 
 
 @pytest.mark.slow
-def test_checkpoints_and_logs_through_upgrades_and_a_downgrade(tmp_path):
-    with released.running(tmp_path, "", is_disk=True) as cluster:
+@pytest.mark.parametrize("commit", [soak(released.LEVEL_3_COMMIT), released.LEVEL_4_COMMIT])
+def test_checkpoints_and_logs_through_upgrades_and_a_downgrade(tmp_path, commit):
+    with released.running(tmp_path, "", is_disk=True, commit=commit) as cluster:
         query(cluster, HUB, TABLE)
         exchange(cluster, 0)
         with cluster.connect_consistent(HUB) as connection:

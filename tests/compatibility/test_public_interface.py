@@ -7,6 +7,7 @@ from pathlib import Path
 import public_interface
 import pytest
 import released
+from long_runs import soak
 
 import exdbsql
 from exdbsql.daemon.config import load_config
@@ -27,10 +28,9 @@ def describe(commit, *parts):
     scope="module",
     params=[
         released.COMMIT,
-        *(
-            pytest.param(commit, marks=pytest.mark.slow)
-            for commit in (released.LEVEL_2_COMMIT, released.LEVEL_3_COMMIT)
-        ),
+        soak(released.LEVEL_2_COMMIT),
+        soak(released.LEVEL_3_COMMIT),
+        pytest.param(released.LEVEL_4_COMMIT, marks=pytest.mark.slow),
     ],
 )
 def release(request):
@@ -78,7 +78,7 @@ def test_released_configuration_keys_are_read():
 
 @pytest.mark.slow
 def test_settings_exist_and_configuration_keys_keep_their_types_bounds_and_defaults():
-    latest, current = describe(released.LEVEL_3_COMMIT, "configuration", "settings"), public_interface.configuration()
+    latest, current = describe(released.LATEST_COMMIT, "configuration", "settings"), public_interface.configuration()
     assert {"work_mem"} <= set(latest["settings"]) <= set(public_interface.settings())
     for name, section in latest["configuration"].items():
         assert set(current[name].get("required", ())) <= set(section.get("required", ())), name

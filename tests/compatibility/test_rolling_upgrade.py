@@ -3,13 +3,14 @@
 import json
 from pathlib import Path
 
-import level_3_database as level_3
+import level_4_database as level_4
 import pytest
 import released
 import sample_database as sample
 from long_runs import soak
 
 import loopback
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 
 HERE = Path(__file__).parent
 ROWS = json.loads((HERE / "data" / "rows.json").read_text())
@@ -39,7 +40,9 @@ def cluster(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("commit", [released.COMMIT, released.LEVEL_2_COMMIT, released.LEVEL_3_COMMIT])
+@pytest.mark.parametrize(
+    "commit", [released.COMMIT, soak(released.LEVEL_2_COMMIT), soak(released.LEVEL_3_COMMIT), released.LEVEL_4_COMMIT]
+)
 def test_released_client_with_a_current_server(cluster, commit):
     cluster.initialize(loopback.free_ports(6).start, sample.SCHEMA, is_disk=False)
     cluster.upgraded = {0, 1, 2}
@@ -49,12 +52,18 @@ def test_released_client_with_a_current_server(cluster, commit):
 
 @pytest.mark.parametrize(
     ("commit", "is_disk"),
-    [soak(released.LEVEL_3_COMMIT, False), (released.LEVEL_3_COMMIT, True), (released.LEVEL_2_COMMIT, True)],
+    [
+        soak(released.LEVEL_4_COMMIT, False),
+        (released.LEVEL_4_COMMIT, True),
+        soak(released.LEVEL_3_COMMIT, False),
+        (released.LEVEL_3_COMMIT, True),
+        soak(released.LEVEL_2_COMMIT, True),
+    ],
 )
 @pytest.mark.slow
 def test_rolling_upgrade(cluster, commit, is_disk):
     cluster.commit = commit
-    first, second = level_3.statements(commit)
+    first, second = level_4.statements(commit)
     cluster.initialize(loopback.free_ports(6).start, sample.SCHEMA, is_disk)
     cluster.start_all()
     with cluster.connect(0) as connection:
@@ -78,5 +87,9 @@ def test_rolling_upgrade(cluster, commit, is_disk):
                 assert connection.execute(f"SELECT node FROM step{step} ORDER BY 1").fetchall() == [(0,), (1,), (2,)]
             if node_local:
                 connection.execute("INSERT INTO draft VALUES (1, 'closed')")
-            level_3.check(connection, commit)
-    assert cluster.status(0)["cluster"]["feature_level"] == 3
+            level_4.check(connection, commit)
+    assert cluster.status(0)["cluster"]["feature_level"] == (4 if commit == released.LEVEL_4_COMMIT else 3)
+    with cluster.connect_consistent(0) as connection:
+        connection.execute("ALTER CLUSTER UPGRADE")
+        level_4.check(connection, commit)
+    assert cluster.status(0)["cluster"]["feature_level"] == SUPPORTED_LEVEL

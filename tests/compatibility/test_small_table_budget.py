@@ -5,7 +5,7 @@ import json
 import threading
 from contextlib import contextmanager
 
-import level_3_database as level_3
+import level_4_database as level_4
 import pytest
 import released
 import sample_database as sample
@@ -54,13 +54,14 @@ for _, connection in session(folder, port, schema):
     [
         pytest.param(released.COMMIT, marks=pytest.mark.slow),
         pytest.param(released.LEVEL_1_COMMIT, marks=pytest.mark.soak),
-        pytest.param(released.LEVEL_2_COMMIT, marks=pytest.mark.slow),
-        pytest.param(released.LEVEL_3_COMMIT, marks=pytest.mark.slow),
+        pytest.param(released.LEVEL_2_COMMIT, marks=pytest.mark.soak),
+        pytest.param(released.LEVEL_3_COMMIT, marks=pytest.mark.soak),
+        pytest.param(released.LEVEL_4_COMMIT, marks=pytest.mark.slow),
     ],
 )
 def test_checkpoint_log_and_backup(tmp_path, monkeypatch, commit, is_node):
     port = loopback.free_ports(1).start if is_node else None
-    first, second = level_3.statements(commit)
+    first, second = level_4.statements(commit)
     statements = sample.FIRST + first + sample.FILLER + sample.SECOND + second
     backup = None if commit == released.COMMIT else str(tmp_path / "backup")  # The first release cannot write one.
     released.run(WRITE, json.dumps([str(tmp_path / "old"), port, sample.SCHEMA, statements, backup]), commit=commit)
@@ -76,7 +77,7 @@ def check(folder, port, schema, commit):
     with contextmanager(session)(folder, port, schema) as (database, connection):
         assert database.engine.tables["item"].is_on_disk
         assert sample.contents(connection) == ROWS
-        level_3.check(connection, commit)
+        level_4.check(connection, commit)
         check_definitions(connection)
         changed = sample.contents(connection)
     with contextmanager(session)(folder, port, schema) as (_, connection):

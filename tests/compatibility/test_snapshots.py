@@ -1,10 +1,11 @@
-"""Snapshots between the release, whose tables are in memory, and a current node with tables on disk."""
+"""Snapshots between a release with tables in memory and a current node with tables on disk."""
 
 import shutil
 import sys
 
 import pytest
 import released
+from long_runs import soak
 
 from exdbsql.daemon.local_cluster import LocalCluster
 
@@ -34,7 +35,7 @@ def command(cluster, node):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "commit", [pytest.param(released.LEVEL_2_COMMIT, marks=pytest.mark.soak), released.LEVEL_3_COMMIT]
+    "commit", [soak(released.LEVEL_2_COMMIT), soak(released.LEVEL_3_COMMIT), released.LEVEL_4_COMMIT]
 )
 def test_wiped_nodes_are_rebuilt_in_both_directions(tmp_path, monkeypatch, commit):
     monkeypatch.setattr(released.MixedCluster, "start", LocalCluster.start)

@@ -8,6 +8,8 @@ from exdbsql import api
 from exdbsql.database.startup_schema import load_startup_schema
 from exdbsql.schema.ddl.files import canonical
 
+pytestmark = pytest.mark.parametrize("commit", [released.LEVEL_3_COMMIT, released.LEVEL_4_COMMIT])
+
 TYPES = (
     *("char(2)", "bpchar", "varchar(3)", "numeric(4, 1)", "numeric(4)", "timestamp(0)", "timestamptz(1)", "time(2)"),
     *("timetz(2)", "interval day", "interval(1)", "interval day to second(2)", "bit(2)", "varbit(2)", "vector(2)"),
@@ -110,7 +112,7 @@ UNNOTICED = """
 """
 
 
-def test_data_opens_with_a_schema_that_leaves_broken_views(tmp_path, monkeypatch):
+def test_data_opens_with_a_schema_that_leaves_broken_views(tmp_path, monkeypatch, commit):
     code = """
 exdbsql.init_runtime(is_disk=True)
 database = exdbsql.open_database("old", exdbsql.load_dictionary(sys.argv[1]), is_disk=True, state_dir=sys.argv[2])
@@ -119,24 +121,24 @@ con.execute("INSERT INTO t VALUES (1, 2)")
 con.commit()
 database.close()
 """
-    released.run(code, UNNOTICED, tmp_path, commit=released.LEVEL_3_COMMIT)
+    released.run(code, UNNOTICED, tmp_path, commit=commit)
     monkeypatch.setattr(api, "_runtime", api._runtime)
     exdbsql.init_runtime(is_disk=True)
     with exdbsql.open_database("old", exdbsql.load_dictionary(UNNOTICED), is_disk=True, state_dir=tmp_path) as database:
         assert database.connect().execute("TABLE t").fetchall() == [(1, 2)]
 
 
-def test_nodes_of_both_releases_start_with_one_version():
+def test_nodes_of_both_releases_start_with_one_version(commit):
     """The script itself may count its versions differently, because a node starts from the canonical definitions."""
     code = "exdbsql.init_runtime(); print(exdbsql.api.canonical(exdbsql.load_dictionary(sys.argv[1])).version)"
-    former = released.run(code, CASCADES, commit=released.LEVEL_3_COMMIT)
+    former = released.run(code, CASCADES, commit=commit)
     assert canonical(load_startup_schema(CASCADES)).version == int(former)
 
 
-def test_nodes_of_both_releases_give_equal_keys_the_same_oids():
+def test_nodes_of_both_releases_give_equal_keys_the_same_oids(commit):
     schema = "CREATE TABLE t (id int PRIMARY KEY); CREATE UNIQUE INDEX i ON t (id)"
     code = "exdbsql.init_runtime(); made = exdbsql.api.canonical(exdbsql.load_dictionary(sys.argv[1]))"
-    former = released.run(f"{code}; print(made.oid_of.relation('i'))", schema, commit=released.LEVEL_3_COMMIT)
+    former = released.run(f"{code}; print(made.oid_of.relation('i'))", schema, commit=commit)
     loaded = load_startup_schema(schema)
     assert canonical(loaded).oid_of.relation("i") == loaded.oid_of.relation("i") == int(former)
 
@@ -146,7 +148,7 @@ def test_nodes_of_both_releases_give_equal_keys_the_same_oids():
     [SCHEMA, MIGRATIONS, INDIRECT, STRINGS, CASCADES, UNNOTICED],
     ids=["types", "migrations", "indirect", "strings", "cascades", "unnoticed"],
 )
-def test_later_corrections_change_no_definition(schema):
+def test_later_corrections_change_no_definition(schema, commit):
     code = "exdbsql.init_runtime(); print(exdbsql.load_dictionary(sys.argv[1]).to_sql(), end='')"
-    former = released.run(code, schema, commit=released.LEVEL_3_COMMIT)
+    former = released.run(code, schema, commit=commit)
     assert load_startup_schema(schema).to_sql().split(",") == former.split(",")

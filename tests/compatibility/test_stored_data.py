@@ -6,9 +6,11 @@ import shutil
 from pathlib import Path
 
 import level_3_database as level_3
+import level_4_database as level_4
 import pytest
 import released
 import sample_database as sample
+from long_runs import soak
 
 import exdbsql
 import local_cluster
@@ -81,10 +83,13 @@ with exdbsql.connect(sys.argv[1]) as connection:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("commit", "checkpoint_format"), [(released.LEVEL_2_COMMIT, 1), (released.LEVEL_3_COMMIT, 4)])
+@pytest.mark.parametrize(
+    ("commit", "checkpoint_format"),
+    [(released.LEVEL_2_COMMIT, 1), soak(released.LEVEL_3_COMMIT, 4), (released.LEVEL_4_COMMIT, 4)],
+)
 def test_folder_and_backup_of_a_later_release(tmp_path, commit, checkpoint_format):
     shutil.unpack_archive(DATA / "standalone.zip", tmp_path / "old")
-    first, second = level_3.statements(commit)
+    first, second = level_4.statements(commit)
     statements = json.dumps(first + sample.FILLER + second)
     released.run(WRITE, tmp_path / "old", tmp_path / "backup", statements, commit=commit)
     assert level_3.checkpoint_format(tmp_path / "old") == checkpoint_format
@@ -92,11 +97,11 @@ def test_folder_and_backup_of_a_later_release(tmp_path, commit, checkpoint_forma
     for folder in ("old", "new"):
         with exdbsql.connect(str(tmp_path / folder)) as connection:
             assert sample.contents(connection) == ROWS
-            level_3.check(connection, commit)
+            level_4.check(connection, commit)
             check_definitions(connection)
             sample.execute(connection, ["ALTER TABLE stay ADD extra integer", "UPDATE stay SET extra = 1"])
         with exdbsql.connect(str(tmp_path / folder)) as connection:
-            level_3.check(connection, commit)
+            level_4.check(connection, commit)
 
 
 def test_pickled_rows():

@@ -12,7 +12,7 @@ import released
 from long_runs import soak
 
 import forked
-from exdbsql.cluster.features import VERSION
+from exdbsql.cluster.features import SUPPORTED_LEVEL, VERSION
 
 pytestmark = pytest.mark.slow
 
@@ -63,9 +63,7 @@ def loaded_cluster(folder, is_disk, upgraded=()):
             query(cluster, node, f"INSERT INTO reading SELECT {node}, g, 0 FROM generate_series(1, 3) g")
         caches = [query(cluster, node, "SELECT table_digest('cache')") for node in NODES]
         clients = {}
-        for first, program in enumerate(
-            [released.python(CLIENT, released.LEVEL_3_COMMIT), [sys.executable, "-c", CLIENT]]
-        ):
+        for first, program in enumerate([released.python(CLIENT, cluster.commit), [sys.executable, "-c", CLIENT]]):
             hosts = ",".join(cluster.address((first + step) % 3) for step in NODES)
             path = folder / f"client{first}"
             with path.open("w") as output:
@@ -115,11 +113,11 @@ def change_version(cluster, node, is_disk, wait_for_commits):
     cluster.upgraded ^= {node}
     cluster.start(node)
     cluster.wait_ready(node)
-    expected = [("active", VERSION if member in cluster.upgraded else "0.3.0+level3", "0") for member in NODES]
+    expected = [("active", VERSION if member in cluster.upgraded else released.LATEST_VERSION, "0") for member in NODES]
 
     def shows_all_members():
         output = command(cluster, node if node in cluster.upgraded else min(cluster.upgraded), STATUS)
-        assert "level 4 is active" not in output
+        assert f"level {SUPPORTED_LEVEL} is active" not in output
         return ", ready" in output and re.findall(r"\| (active).*?\| (\S+) +\|.*\| +(\S+)", output) == expected
 
     cluster.wait_for(node, shows_all_members)
@@ -146,7 +144,7 @@ def test_upgrade(tmp_path, is_disk, choose):
             if len(cluster.upgraded) == 1:
                 assert "wrote upgrade.backup" in command(cluster, node, BACK_UP)
         command(cluster, node, ACTIVATE)
-        assert "level 4 is active" in command(cluster, node, STATUS)
+        assert f"level {SUPPORTED_LEVEL} is active" in command(cluster, node, STATUS)
 
 
 @pytest.mark.parametrize("is_disk", [False, True], ids=["memory", "disk"])
@@ -159,7 +157,7 @@ def test_downgrade_before_the_activation(tmp_path, is_disk):
 @pytest.mark.parametrize(
     ("stored", "message"),
     [
-        ("nothing", "the cluster uses feature level 4"),
+        ("nothing", f"the cluster uses feature level {SUPPORTED_LEVEL}"),
         ("log", "the log needs a later version"),
         ("checkpoint", "snapshot cannot be read"),
     ],

@@ -27,7 +27,7 @@ def parse():
         default="node",
         help="node (default) or disk: a served durable node with a memory limit, and storage = auto or disk; "
         "cluster: three such nodes with memory, disk and auto; releases: a release, whose folder this version "
-        "must then serve (16 seeds cover all combinations)",
+        "must then serve (20 seeds cover all combinations)",
     )
     add("--commit", help="run the code of this commit instead of the working tree")
     add("--length", type=int, default=250, help="steps of a program (default: 250)")

@@ -34,7 +34,7 @@ def test_definitions_keep_their_meaning(postgresql, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", [0, 5, 2, 11])
+@pytest.mark.parametrize("first", [0, pytest.param(6, marks=pytest.mark.soak), 2, 8, 14])
 def test_the_folder_of_a_release_opens(postgresql, first):
     """A program can leave no rows. The next seed with the same writer then follows."""
     upgrade = Upgrade(postgresql)

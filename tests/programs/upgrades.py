@@ -20,7 +20,13 @@ from .generator import Generator
 from .servers import ROLES, Nodes
 from .sessions import DATA, Failure, Session
 
-RELEASES = (released.COMMIT, released.LEVEL_1_COMMIT, released.LEVEL_2_COMMIT, released.LEVEL_3_COMMIT)
+RELEASES = (
+    released.COMMIT,
+    released.LEVEL_1_COMMIT,
+    released.LEVEL_2_COMMIT,
+    released.LEVEL_3_COMMIT,
+    released.LEVEL_4_COMMIT,
+)
 WRITERS = [
     f"\\release {commit} {mode} {end}"
     for mode, end in (("embedded", "killed"), ("served", "closed"), ("served", "killed"), ("embedded", "closed"))

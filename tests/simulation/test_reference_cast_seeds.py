@@ -62,8 +62,8 @@ def test_every_child_keeps_its_parent(seeds):
 @pytest.mark.parametrize(
     ("rule", "result"),
     [
-        ("replication.replicator.Replication._has_level_4", True),
-        ("replication.replicator.Replication._has_level_4", False),
+        ("replication.replicator.Replication._has_level", True),
+        ("replication.replicator.Replication._has_level", False),
         ("engine.txn.foreign_keys.Reference._cast_children", []),
         ("engine.txn.foreign_key_checks._keeps_padding", False),
     ],

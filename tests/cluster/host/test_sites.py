@@ -4,6 +4,7 @@ import logging
 
 import pytest
 
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.parameters import ClusterNodeParams, ClusterParams
 from exdbsql.schema.errors import InvalidParameterError
 from loopback import free_ports
@@ -25,7 +26,7 @@ def test_sites_reach_only_the_hub(tmp_path, caplog):
     with cluster(tmp_path, (1, 0, 0, 0), start=False) as made:
         hub = made.start(0)
         made.ready()
-        assert hub.node.feature_level == 4
+        assert hub.node.feature_level == SUPPORTED_LEVEL
         hub.put("large", "x" * 400_000)
         unlisted = [made.nodes_list[0], *[ClusterNodeParams("", 0)] * 3]
         unlisted.append(ClusterNodeParams(f"127.0.0.1:{free_ports(1)[0]}", 0))

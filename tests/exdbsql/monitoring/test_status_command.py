@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 from click.testing import CliRunner
-from released import MixedCluster
+from released import LATEST_VERSION, MixedCluster
 
 import loopback
 from exdbsql.backup.information import ArchiveStatus, ScheduleStatus
@@ -91,7 +91,7 @@ def test_a_cluster_with_a_released_member(tmp_path):
         for node in range(3):
             cluster.wait_ready(node)
         eventually(lambda: members(0, "lag_entries") == members(1, "lag_entries") == [0, 0, 0])
-        assert members(0, "version") == members(1, "version") == [VERSION, VERSION, "0.3.0+level3"]
+        assert members(0, "version") == members(1, "version") == [VERSION, VERSION, LATEST_VERSION]
 
         cluster.pause(2)
         eventually(lambda: any(members(1, "is_leader")[:2]))

@@ -123,7 +123,7 @@ def test_a_new_cluster_applies_the_grants_of_level_4(tmp_path, caplog, in_schema
 
 
 def test_skipped_grants_are_reported_once(tmp_path, caplog, monkeypatch):
-    monkeypatch.setattr(Replication, "_has_level_4", lambda _: False)
+    monkeypatch.setattr(Replication, "_has_level", lambda _, level: level < 4)
     with nodes(tmp_path, (1,), DDL + GRANTS) as cluster:
         assert rows(cluster, 0, GRANTED) == [(False, False)]
     assert caplog.text.count("ALTER CLUSTER UPGRADE") == 1

@@ -1,0 +1,65 @@
+"""A small database with the kinds of definitions that the release of feature level 4 added.
+
+It also has arrays, checks and derived columns, which keep their meaning although new ones have another.
+"""
+
+import level_2_database as level_2
+import level_3_database as level_3
+import released
+
+FIRST = [
+    "CREATE ROLE auditor IN ROLE pg_read_all_data",
+    "CREATE DOMAIN grade AS integer CHECK (VALUE < 7)",
+    """CREATE TABLE depot (
+        id integer, at point, grade grade, twice integer GENERATED ALWAYS AS (id * 2), loads integer[] UNIQUE,
+        PRIMARY KEY (id) INCLUDE (grade)) WITH (storage = disk)""",
+    "INSERT INTO depot (id, at, grade, loads) SELECT g, point(g, 1), 1, ARRAY[g, 0] FROM generate_series(1, 50) g",
+    "ALTER TABLE depot REPLICA IDENTITY FULL",
+    "GRANT SELECT (id) ON depot TO north",
+    "CREATE PUBLICATION depots FOR TABLE depot WHERE (id > 1)",
+    "CREATE TABLE shift (day date, at timestamptz, CHECK (day = at::date))",
+    "INSERT INTO shift VALUES ('2024-01-01', '2024-01-01 23:00Z')",
+    """CREATE DISTRIBUTED TABLE supply (id integer PRIMARY KEY, amount integer NOT NULL)
+        WITH (counters = 'amount', strict_conflicts = true)""",
+]
+SECOND = [
+    "INSERT INTO depot (id) VALUES (51)",
+    "UPDATE depot SET loads[3] = 5 WHERE id = 51",
+    "CREATE TABLE graded AS SELECT grade FROM depot WHERE id = 1",
+    "CREATE FUNCTION round(float8, integer) RETURNS float8 RETURN -1",
+    "CREATE VIEW rounded AS SELECT round(1.25, 1)::text AS built_in, round(1.25::float8, 1) AS own",
+    """CREATE FUNCTION grade_of(n integer) RETURNS integer LANGUAGE plpgsql
+        AS $$DECLARE d depot; BEGIN SELECT * INTO d FROM depot WHERE id = n; RETURN d.grade; END$$""",
+]
+RESULTS = {
+    "SET LOCAL ROLE auditor; SELECT at::text, twice FROM depot WHERE loads = '{7,0}'": [("(7,1)", 14)],
+    "SET LOCAL ROLE north; SELECT count(id) FROM depot": [(51,)],
+    "SELECT loads, array_lower(loads, 1) FROM depot WHERE id = 51": [([None, None, 5], 1)],
+    "SELECT tablename, rowfilter FROM pg_publication_tables": [("depot", "(id > 1)")],
+    "SELECT relreplident FROM pg_class WHERE relname = 'depot'": [("f",)],
+    "SET LOCAL TimeZone = 'Asia/Tokyo'; INSERT INTO shift TABLE shift RETURNING day::text": [("2024-01-01",)],
+    "INSERT INTO supply VALUES (1, 2); UPDATE supply SET amount = amount + 1 RETURNING amount": [(3,)],
+    "UPDATE graded SET grade = grade + 8 RETURNING grade": [(9,)],
+    "SELECT *, grade_of(2) FROM rounded": [("1.3", -1, 1)],
+}
+REFUSED = {
+    "INSERT INTO depot (id, loads) VALUES (60, '{NULL,NULL,5}')": "23505",
+    "SET LOCAL ROLE north; SELECT grade FROM depot": "42501",
+    "SET LOCAL TimeZone = 'Asia/Tokyo'; UPDATE shift SET day = at::date": "23514",
+}
+
+
+def statements(commit):
+    """The statements of all levels that a release can run, in two parts."""
+    if commit != released.LEVEL_4_COMMIT:
+        return level_3.statements(commit)
+    first, second = level_3.statements(released.LEVEL_3_COMMIT)
+    return first + FIRST, second + SECOND
+
+
+def check(connection, commit):
+    """Check the outcome of `statements`. Nothing is committed."""
+    if commit == released.LEVEL_4_COMMIT:
+        level_2.check_scripts(connection, RESULTS, REFUSED)
+        commit = released.LEVEL_3_COMMIT
+    level_3.check(connection, commit)
