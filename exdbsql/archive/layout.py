@@ -31,6 +31,7 @@ from exdbsql.backup.stores import Store, spooled
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
+NEVER: Final = 1 << 63
 SALT_BYTES: Final = 16
 """Secret bytes precede the commits. Otherwise, the digest of an encrypted object would confirm guesses of its rows."""
 _MAGIC: Final = b"exdbsql commits1"
@@ -82,7 +83,10 @@ def _point(time: str, entry: str = "0", serial: str = "0") -> Point:
 
 
 class Base(NamedTuple):
-    """A backup in a series. The node had no commit between `point` and the time at which it was taken."""
+    """A backup in a series. The node had no commit between `point` and the time at which it was taken.
+
+    `taken_us` is before the time of `point` if the clock was set back.
+    """
 
     point: Point
     taken_us: int
@@ -106,6 +110,15 @@ class Series:
         """Whether other series of the timeline can have the same replicated commits."""
         return self.timeline.startswith("c")
 
+    @property
+    def start_us(self) -> int:
+        """The first time that it covers."""
+        return min(self.bases[0].point.time_us, self.bases[0].taken_us)
+
+    def progress(self, point: Point) -> int:
+        """Orders the points of all series of the timeline, whatever the clocks said."""
+        return point.entry if self.in_cluster else point.number
+
     def backup_name(self, base: Base) -> str:
         """The name of a backup."""
         return f"backups/{self}/{_stamp(base.taken_us)}_{base.point}.backup"
@@ -116,10 +129,14 @@ class Series:
 
     def starts(self, first: Point) -> Iterator[Point]:
         """List the points at which objects begin, from `first` on."""
-        for name in self.store.list(f"commits/{self}", self.name(first)[:-1]):
+        return (start for start, _ in self.sizes(first))
+
+    def sizes(self, first: Point) -> Iterator[tuple[Point, int]]:
+        """Like `starts`, with the size of each object."""
+        for name, size in self.store.sizes(f"commits/{self}", self.name(first)[:-1]):
             with suppress(ValueError):
                 if (found := re.search(rf"/{_POINT}$", name)) and (start := _point(*found.groups())) >= first:
-                    yield start
+                    yield start, size
 
     def head(self, start: Point, end: Point, blocks: Iterable[bytes]) -> bytes:
         """The beginning of the object with these commits."""
@@ -128,9 +145,9 @@ class Series:
             digest.update(block)
         return _HEAD.pack(_MAGIC, *end, digest.digest())
 
-    def put(self, start: Point, head: bytes, blocks: Iterable[bytes]) -> None:
-        """Create an object, or raise 58P02 if it exists."""
-        self.store.put(self.name(start), _compressed(blocks), create=True, head=head)
+    def put(self, start: Point, head: bytes, blocks: Iterable[bytes]) -> int:
+        """Create an object and return its size, or raise 58P02 if it exists."""
+        return self.store.put(self.name(start), _compressed(blocks), create=True, head=head)
 
     def get(self, start: Point) -> tuple[Point, bytes, Iterator[bytes]]:
         """Return an object's end, its head and its other bytes. None of them is checked yet."""
@@ -168,7 +185,7 @@ def _unpacked_into(file: IO[bytes], packed: IO[bytes]) -> Iterator[bytes]:
 
 
 def list_series(store: Store) -> list[Series]:
-    """All series of an archive, by the time of their oldest backup. Objects with other names are ignored."""
+    """All series of an archive, oldest first. Objects with other names are ignored."""
     found: dict[str, Series] = {}
     for name in store.list("backups"):
         if parts := _BACKUP.fullmatch(name):
@@ -178,4 +195,10 @@ def list_series(store: Store) -> list[Series]:
                 found.setdefault(str(new), new).bases.append(base)
     for series in found.values():
         series.bases.sort()  # The clock may have been set back.
-    return sorted(found.values(), key=lambda one: one.bases[0].taken_us)
+    return sorted(found.values(), key=_age)
+
+
+def _age(series: Series) -> tuple[int, int]:
+    """The numbers of a standalone database start from its clock, and grow even if that is set back."""
+    point, taken_us = series.bases[0]
+    return max(point.time_us, taken_us) if series.in_cluster else point.number, taken_us

@@ -66,17 +66,23 @@ def timelines(store: Store, wanted: str | None = None) -> list[list[Series]]:
 
 def end_of(series: Series) -> int:
     """The last time that a series covers, if it is intact."""
-    times = [series.bases[-1].taken_us]
-    for commit in commits(series, seek(series, lambda point: True)):
-        times[1:] = [commit.time_us]
-    return max(times)
+    last = seek(series, lambda point: True)
+    end_us = max(series.bases[-1].taken_us, last.time_us)
+    with noting_other_key():
+        for commit in commits(series, last):
+            end_us = max(end_us, commit.time_us)
+    return end_us
+
+
+def by_node(line: list[Series]) -> list[list[Series]]:
+    """The series of each node."""
+    return [[one for one in line if one.node == node] for node in sorted({one.node for one in line})]
 
 
 def periods(every: list[Series]) -> str:
     """One line for each series."""
     return "\n".join(
-        f"timeline {one.timeline}, node {one.node}: {shown(one.bases[0].point.time_us)} to {shown(end_of(one))}"
-        f" (series {one})"
+        f"timeline {one.timeline}, node {one.node}: {shown(one.start_us)} to {shown(end_of(one))} (series {one})"
         for one in every
     )
 
@@ -95,6 +101,15 @@ def noting_damage(note: Warn) -> Iterator[None]:
     except OperationalError as error:
         if error.sqlstate not in (DATA_CORRUPTED, UNDEFINED_FILE):
             raise
+        note(error.message)
+
+
+@contextmanager
+def noting_other_key(note: Warn = bool) -> Iterator[None]:
+    """End the block at an object that the given keys cannot decrypt."""
+    try:
+        yield
+    except InvalidParameterError as error:
         note(error.message)
 
 

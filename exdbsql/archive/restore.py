@@ -13,9 +13,10 @@ from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from exdbsql.archive.layout import Base, Point, Series, as_time, shown
+from exdbsql.archive.clock_steps import find_step
+from exdbsql.archive.layout import NEVER, Base, Point, Series, as_time, shown
 from exdbsql.archive.reading import Warn, archive_at, commits, end_of, noting_damage, periods, point_of, seek
-from exdbsql.archive.targets import NEVER, Moment, Target, choose, with_whole_transactions
+from exdbsql.archive.targets import Moment, Target, choose, with_whole_transactions
 from exdbsql.backup.encryption import Keys
 from exdbsql.backup.file_format import MANIFEST, REPLICATED, BackupFile, Manifest, chunk_summary, encode
 from exdbsql.backup.files import file_errors
@@ -130,7 +131,7 @@ class _Builder:
     def _replayed(self, line: list[Series], target: Target, kinds: Collection[TableKind]) -> Iterator[_Replay | None]:
         """Load the last intact backup before the target, and follow its series."""
         bases = [(base, one) for one in line for base in one.bases if target.includes(one, base.point)]
-        bases.sort(key=lambda pair: (pair[1] is target.series, pair[0].point.entry, pair[0]), reverse=True)
+        bases.sort(key=lambda pair: (pair[1] is target.series, pair[1].progress(pair[0].point), pair[0]), reverse=True)
         for base, series in bases:
             with ExitStack() as stack:
                 engine, replay = Engine(new_dictionary(), node_id=series.node, settings=SCRATCH), None
@@ -188,17 +189,21 @@ class _Builder:
         tried: dict[Series, int] = {}
         while series := next((one for one in line if tried.get(one) != replay.point.entry), None):
             start = seek(series, lambda point: point.entry <= replay.point.entry)
-            if start.entry <= replay.point.entry:
+            is_replaced = any(  # Its last object may be the damage after which its node began another series.
+                start.entry <= one.bases[0].point.entry <= replay.point.entry
+                for one in line[line.index(series) + 1 :]
+                if one.node == series.node and target.includes(one, one.bases[0].point)
+            )
+            if start.entry <= replay.point.entry and not is_replaced:
                 self._follow(replay, series, start, target, joins=True)
             tried[series] = replay.point.entry
 
     def _has_arrived(self, replay: _Replay, line: list[Series], target: Target) -> bool:
         """Whether no commit before the target is missing, as far as the archive can tell."""
-        point, in_cluster = replay.point, line[0].in_cluster
+        point = replay.point
         for series in line:
             later = seek(series, partial(target.includes, series))
-            is_beyond = later.entry > point.entry if in_cluster else later > point
-            if is_beyond and target.includes(series, later):
+            if series.progress(later) > series.progress(point) and target.includes(series, later):
                 return False
         is_exact = point.time_us == target.time_us and target.entry == NEVER
         is_last = not replay.is_blocked and all(one.bases[-1].point.entry <= point.entry for one in line)
@@ -227,6 +232,11 @@ class _Builder:
             for one in doubtful:
                 self._warn(f"{subject} are older than the definition of {one.store.name!r} ({one.fate})")
 
+        if target.time_us != NEVER and target.series not in own and (step := find_step(own, target.time_us)):
+            if target.is_time:
+                raise step.error(target.time_us)
+            self._warn(f"{subject} are those before the next replicated commit, because {step.description}")
+            target = target._replace(time_us=NEVER)
         asked, own_tables = target, {table.id for table in dictionary.tables.values() if table.kind in OWN}
         if (target := with_whole_transactions(own, asked, own_tables)) != asked:
             self._warn(f"{subject} are those of {shown(target.time_us)}, so that a transaction stays whole")

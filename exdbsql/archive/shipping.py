@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import IO
 
+from exdbsql.archive.chain import Chain
 from exdbsql.archive.layout import SALT_BYTES, Point, Series
 from exdbsql.backup.files import BLOCK_BYTES
 from exdbsql.engine.history.recorder import History
@@ -11,6 +12,7 @@ from exdbsql.engine.history.records import read_commits, read_frames
 from exdbsql.engine.history.segments import Segment
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import DATA_CORRUPTED, DUPLICATE_FILE
+from exdbsql.schema.threads.locks import new_lock
 
 
 class GapError(Exception):
@@ -25,11 +27,14 @@ class ForkError(GapError):
 
 
 class Shipper:
-    """Continues a series with the commits of a `run` after `point`. `proceed` is called for each block."""
+    """Continues a series with the commits of a `run` after `point`. `proceed` is called for each block.
+
+    `lock` lets another thread read a `point` and a `chain` that agree.
+    """
 
     def __init__(self, history: History, series: Series, run: str, point: Point, proceed: Callable[[], None]) -> None:
-        self.series, self.run, self.point = series, run, point
-        self._history, self._proceed = history, proceed
+        self.series, self.run, self.point, self.chain = series, run, point, Chain()
+        self._history, self._proceed, self.lock = history, proceed, new_lock()
         self._offsets: dict[Path, int] = {}
 
     def next_segment(self) -> Segment | None:
@@ -69,7 +74,7 @@ class Shipper:
             self._proceed()
         head = series.head(start, end, self._blocks(file, first, last))
         try:
-            series.put(start, head, self._blocks(file, first, last))
+            size = series.put(start, head, self._blocks(file, first, last))
         except OperationalError as error:
             if error.sqlstate != DUPLICATE_FILE:
                 raise
@@ -77,7 +82,11 @@ class Shipper:
             last = _offset(segment, file, first, end)
             if head != series.head(start, end, self._blocks(file, first, last)):
                 raise ForkError from None
-        self.point, self._offsets = end, {segment.path: last}
+            size = series.store.size(series.name(start)) or 0
+        self._proceed()
+        with self.lock:
+            self.chain.add(series.name(start), size)
+            self.point, self._offsets = end, {segment.path: last}
 
     def _blocks(self, file: IO[bytes], start: int, stop: int) -> Iterator[bytes]:
         yield self.run.encode().ljust(SALT_BYTES)[:SALT_BYTES]  # It is random, and the same in each attempt.

@@ -6,14 +6,25 @@ from datetime import datetime
 from functools import partial
 from itertools import chain, combinations
 from operator import eq
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
-from exdbsql.archive.layout import Point, Series
-from exdbsql.archive.reading import Warn, commit_id, commits, end_of, parse_time, periods, point_of, seek, timelines
+from exdbsql.archive.clock_steps import find_step
+from exdbsql.archive.layout import NEVER, Point, Series
+from exdbsql.archive.reading import (
+    Warn,
+    by_node,
+    commit_id,
+    commits,
+    end_of,
+    noting_other_key,
+    parse_time,
+    periods,
+    point_of,
+    seek,
+    timelines,
+)
 from exdbsql.backup.stores import Store
 from exdbsql.schema.errors import InvalidParameterError
-
-NEVER: Final = 1 << 63
 
 
 class Moment(NamedTuple):
@@ -25,16 +36,20 @@ class Moment(NamedTuple):
 
 
 class Target(NamedTuple):
-    """The last time and log index to restore. On the `series` of a node-local commit, its `number` decides instead."""
+    """The last time and log index to restore. On the `series` of a node-local commit, its `number` decides instead.
+
+    `is_time` says that the log index stands for a time that the user gave.
+    """
 
     time_us: int = NEVER
     entry: int = NEVER
     series: Series | None = None
     number: int = NEVER
+    is_time: bool = False
 
     def includes(self, series: Series, point: Point, *, is_entry: bool = False) -> bool:
         """Whether a commit is restored. A log index overrides the time of an entry, which can differ between nodes."""
-        if series is self.series:
+        if series is self.series or not (self.series is None or series.in_cluster):
             return point.number <= self.number
         return point.entry <= self.entry and (point.time_us <= self.time_us or (is_entry and self.entry != NEVER))
 
@@ -61,12 +76,31 @@ def choose(store: Store, moment: Moment, warn: Warn) -> tuple[list[Series], Targ
     if len(found) > 1:
         detail, hint = periods(list(chain(*(line for line, _ in found)))), "Choose one with --timeline."
         raise InvalidParameterError("the archive has several timelines", detail=detail, hint=hint)
-    _refuse_copies(*found[0])
-    return found[0]
+    line, target = found[0]
+    _refuse_copies(line, target)
+    return line, target if to is None else _at_time(line, target.time_us, warn)
+
+
+def _at_time(line: list[Series], time_us: int, warn: Warn) -> Target:
+    """If a clock step affects the time, the other nodes decide which entries precede it. Otherwise the user must."""
+    if (step := next(filter(None, (find_step(own, time_us) for own in by_node(line))), None)) is None:
+        return Target(time_us)
+    steady = [one for own in by_node(line) if not find_step(own, time_us, is_suspected=True) for one in own]
+    if entry := max((_entry_after(one, time_us) for one in steady if one.start_us <= time_us), default=0):
+        warn(f"{step.description}; the times of the other nodes are used")
+        return Target(time_us, entry - 1, is_time=True)
+    if step.is_resolved and (commit := step.choices[0]) and (target := _before(line, commit, bool)):
+        return target
+    raise step.error(time_us)
+
+
+def _entry_after(series: Series, time_us: int) -> int:
+    later = commits(series, seek(series, lambda point: point.time_us <= time_us))
+    return next((one.position.entry for one in later if one.is_entry and one.time_us > time_us), 0)
 
 
 def _covers(line: list[Series], time_us: int) -> bool:
-    return min(one.bases[0].point.time_us for one in line) <= time_us <= max(map(end_of, line))
+    return min(one.start_us for one in line) <= time_us <= max(map(end_of, line))
 
 
 def _before(line: list[Series], wanted: str, note: Warn) -> Target | None:
@@ -76,7 +110,9 @@ def _before(line: list[Series], wanted: str, note: Warn) -> Target | None:
     for series in line:
         if node in ("", str(series.node)):
             later = commits(series, seek(series, lambda point: getattr(point, field) < number), note)
-            commit = next((one for one in later if getattr(one.position, field) >= number), None)
+            commit = None
+            with noting_other_key(note):
+                commit = next((one for one in later if getattr(one.position, field) >= number), None)
             if commit is not None and commit_id(series, commit) == wanted:
                 entry, own = commit.position.entry - commit.is_entry, None if commit.is_entry else series
                 found.append(Target(commit.time_us, entry, own, number - 1))
@@ -89,21 +125,25 @@ def _refuse_copies(line: list[Series], target: Target) -> None:
         start = Point(newer.bases[0].taken_us + 1, 0, 0)
         if older.node != newer.node or (target.time_us < start.time_us and target.entry == NEVER):
             continue
-        if any(older.starts(start)) or not _have_one_log(older, newer):
+        first = newer.bases[0].point  # Objects before it can have later times if the clock was set back.
+        overlaps = any(one.entry > first.entry or one.number >= first.number for one in older.starts(start))
+        if overlaps or not _have_one_log(older, newer):
             raise InvalidParameterError(
                 f"two copies of node {older.node} have written to timeline {older.timeline}",
                 detail=periods(line),
-                hint="Give --timeline the series of one copy, separated by commas.",
+                hint="Give --timeline the series of one copy, separated by commas."
+                " A node that started with its clock set back can look like a copy.",
             )
 
 
 def _have_one_log(older: Series, newer: Series) -> bool:
     """A node that has gone back in the log must have received the same entries again."""
     after = max(older.bases[0].point.entry, newer.bases[0].point.entry)
-    if not (older.in_cluster and any(_entries(older, after))):
-        return True
-    matches = map(eq, _entries(older, after), _entries(newer, after))
-    return next(matches, False) and all(matches)
+    with noting_other_key():
+        if older.in_cluster and any(_entries(older, after)):
+            matches = map(eq, _entries(older, after), _entries(newer, after))
+            return next(matches, False) and all(matches)
+    return True
 
 
 def _entries(series: Series, after: int) -> Iterator[object]:

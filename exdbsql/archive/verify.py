@@ -3,7 +3,7 @@
 from itertools import chain
 
 from exdbsql.archive.layout import Series, shown
-from exdbsql.archive.reading import commits, end_of, noting_damage, point_of, timelines
+from exdbsql.archive.reading import commits, end_of, noting_damage, timelines
 from exdbsql.backup.file_format import BackupFile
 from exdbsql.backup.information import Progress
 from exdbsql.backup.stores import Store
@@ -19,7 +19,7 @@ def verify_archive(store: Store, progress: Progress | None) -> Verification:
     ends: dict[str, int] = {}
     for series in chain(*timelines(store)):
         if (node := f"node {series.node} of timeline {series.timeline}") in ends:
-            start = shown(series.bases[0].point.time_us)
+            start = shown(series.start_us)
             result.warnings.append(f"{node} has a gap from {shown(ends[node])} to {start}")
         ends[node] = _check(series, damage, progress)
     if damage:
@@ -34,7 +34,7 @@ def _check(series: Series, damage: list[str], progress: Progress | None) -> int:
             check_backup(BackupFile(series.store.describe(name), file, progress), with_digests=False)
     first, end_us = series.bases[0].point, end_of(series)
     restorable, is_broken = first.time_us, False
-    bases = {base.point for base in series.bases}
+    bases = {base.point.number for base in series.bases}
 
     def note(problem: str) -> None:
         nonlocal is_broken
@@ -42,7 +42,7 @@ def _check(series: Series, damage: list[str], progress: Progress | None) -> int:
         damage.append(f"{problem}; the last moment before it that its node can restore is '{shown(restorable)}'")
 
     for count, commit in enumerate(commits(series, first, note, skips=True)):
-        if not (is_broken := is_broken and point_of(commit) not in bases):
+        if not (is_broken := is_broken and commit.position.number not in bases):
             restorable = commit.time_us
         if progress is not None and count % 1000 == 0:
             progress(min(commit.time_us, end_us) - first.time_us, end_us - first.time_us)

@@ -66,8 +66,9 @@ class BackupSchedule(Schedule):
         self._set(ScheduleStatus(stored[-1].time, str(stored[-1].path)) if stored else ScheduleStatus())
 
     def pause_s(self) -> float:
-        """A backup is due one interval after the newest file."""
-        return (self._status.last_success or 0) + self.interval_s - time.time()
+        """A backup is due one interval after the newest file, and at once if the clock was set back before it."""
+        age_s = time.time() - (self._status.last_success or 0)
+        return self.interval_s - age_s if age_s >= 0 else 0.0
 
     def run_once(self) -> bool:
         """Write a backup and apply the retention. Return whether both succeeded."""
@@ -111,13 +112,13 @@ class BackupSchedule(Schedule):
             raise canceled()
 
     def _stored(self) -> list[_Stored]:
-        """The backups in the directory, oldest first."""
-        stored = []
+        """The backups in the directory, oldest first. Those with future times precede a step of the clock."""
+        stored, now = [], time.time()
         for path in self._folder.iterdir():
             if found := re.fullmatch(rf"{self._name}-(\d{{8}}T\d{{6}}\.\d{{6}}Z)-([0-9a-f]{{16}})\.backup", path.name):
                 made = datetime.strptime(found[1], _TIME).replace(tzinfo=UTC)
                 stored.append(_Stored(made.timestamp(), found[2], path))
-        return sorted(stored)
+        return sorted(stored, key=lambda one: (one.time <= now, one))
 
     def _delete_old(self, newest: Path) -> None:
         stored = sorted(self._stored(), key=lambda one: one.path == newest)  # the clock may have been set back

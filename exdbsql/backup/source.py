@@ -141,7 +141,7 @@ class _Snapshot:
             if self._is_marked:
                 self.mark = engine.history.mark()
             self._sequences = sorted(copy_of(engine.sequences.upcoming).items())
-            self._time = datetime.now(UTC)
+            self._time = datetime.fromtimestamp(engine.clock_us() / 1e6, UTC)
 
     def capture_node(self, replication: Replication) -> None:
         """Catch up if possible. The rows of a node without a quorum are still worth saving."""

@@ -44,39 +44,55 @@ class Store(ABC):
         """The path or URL of an object."""
         return f"{self.location}/{name}"
 
-    def put(self, name: str, chunks: Iterable[bytes], *, create: bool = False, head: bytes = b"") -> None:
-        """Store an object durably. An exception from `chunks` passes through, and nothing is stored.
+    def put(self, name: str, chunks: Iterable[bytes], *, create: bool = False, head: bytes = b"") -> int:
+        """Store an object durably, and return its size. After an exception from `chunks`, nothing is stored.
 
         `create` refuses to replace an object. In an object store, that excludes a concurrent writer only for objects
         below `PART_BYTES`, and only if the server has conditional writes. A put that failed may still have happened.
         `head` precedes the chunks, and is never encrypted.
         """
+        size = 0
+
+        def counted(data: bytes) -> None:
+            nonlocal size
+            size += len(data)
+            write(data)
+
         with self._writing(name, create) as write:
-            write(head)
-            self.keys.encrypt(chunks, write)
+            counted(head)
+            self.keys.encrypt(chunks, counted)
+        return size
 
     def open(self, name: str) -> AbstractContextManager[BinaryIO]:
         """The decrypted object as a seekable file."""
         return spooled(self.describe(name), self.stream(name), self.keys)
 
     def list(self, folder: str = "", after: str = "") -> Iterator[str]:
+        """The names of `sizes`."""
+        return (name for name, _ in self.sizes(folder, after))
+
+    def sizes(self, folder: str, after: str) -> Iterator[tuple[str, int]]:
         """The objects at any depth in `folder` whose full names sort after `after`, in order.
 
         It reads one whole folder at a time, because some servers do not sort, and then skip objects after an offset.
         """
-        for name in sorted(self._children(folder and folder.rstrip("/") + "/")):
+        for name, size in sorted(self._children(folder and folder.rstrip("/") + "/")):
             if not name.endswith("/"):
-                yield from [name] if name > after else []
+                yield from [(name, size)] if name > after else []
             elif name > after or after.startswith(name):
-                yield from self.list(name, after)
+                yield from self.sizes(name, after)
+
+    @abstractmethod
+    def size(self, name: str) -> int | None:
+        """The stored size of an object, or None if it does not exist."""
 
     @abstractmethod
     def stream(self, name: str) -> Iterator[bytes]:
         """The bytes of an object as they are stored."""
 
     @abstractmethod
-    def _children(self, folder: str) -> Iterator[str]:
-        """The contents of a folder, in any order. The names of folders end with a slash."""
+    def _children(self, folder: str) -> Iterator[tuple[str, int]]:
+        """The names and sizes in a folder, in any order. The names of folders end with a slash."""
 
     @abstractmethod
     def delete(self, name: str) -> None:
@@ -126,11 +142,17 @@ class _Folder(Store):
             except FileNotFoundError:
                 raise self._missing(name) from None
 
-    def _children(self, folder: str) -> Iterator[str]:
+    def size(self, name: str) -> int | None:
+        with file_errors(path := Path(self.location, name)), suppress(FileNotFoundError):
+            return path.stat().st_size
+        return None
+
+    def _children(self, folder: str) -> Iterator[tuple[str, int]]:
         with file_errors(path := Path(self.location, folder)), suppress(FileNotFoundError), os.scandir(path) as entries:
             for entry in entries:
                 if not entry.name.endswith((UNFINISHED, "lost+found")):
-                    yield folder + entry.name + "/" * entry.is_dir()
+                    with suppress(FileNotFoundError):
+                        yield folder + entry.name + "/" * entry.is_dir(), entry.stat().st_size
 
     def delete(self, name: str) -> None:
         with file_errors(path := Path(self.location, name)), suppress(FileNotFoundError):
@@ -187,11 +209,16 @@ class _Bucket(Store):
         with self._errors(name):
             yield from map(bytes, self._client.get(name).stream(BLOCK_BYTES))
 
-    def _children(self, folder: str) -> Iterator[str]:
+    def size(self, name: str) -> int | None:
+        with self._errors(name), suppress(FileNotFoundError):
+            return int(self._client.head(name)["size"])
+        return None
+
+    def _children(self, folder: str) -> Iterator[tuple[str, int]]:
         with self._errors(folder):
             found = self._client.list_with_delimiter(folder or None)
-        yield from (one["path"] for one in found["objects"] if f"{one['path']}/".lstrip("/") != folder)
-        yield from (f"{name}/" for name in found["common_prefixes"])
+        yield from ((one["path"], one["size"]) for one in found["objects"] if f"{one['path']}/".lstrip("/") != folder)
+        yield from ((f"{name}/", 0) for name in found["common_prefixes"])
 
     def delete(self, name: str) -> None:
         with self._errors(name), suppress(FileNotFoundError):
@@ -212,10 +239,8 @@ class _Bucket(Store):
                     upload.write(bytes(pending))
                 pending.clear()
 
-        if create:
-            with self._errors(name), suppress(FileNotFoundError):
-                self._client.head(name)
-                raise self._exists(name)
+        if create and self.size(name) is not None:
+            raise self._exists(name)
         yield write
         with self._errors(name):
             if upload is None:

@@ -46,10 +46,9 @@ def history(
 
     The ID is for restore --before. The exit code is 1 if an object is missing or damaged.
     """
-    from exdbsql.archive.layout import shown
+    from exdbsql.archive.layout import NEVER, shown
     from exdbsql.archive.listing import summaries
     from exdbsql.archive.reading import end_of, parse_time, periods, timelines
-    from exdbsql.archive.targets import NEVER
     from exdbsql.backup.encryption import Keys
     from exdbsql.backup.stores import open_store
     from exdbsql.shell.render.progress import print_beside_bar
@@ -77,8 +76,8 @@ def history(
             for line in lines:
                 if len(lines) > 1:
                     print_beside_bar(f"timeline {line[0].timeline}")
-                start, end = max(first, line[0].bases[0].point.time_us), min(last, max(map(end_of, line)))
-                for commit in summaries(line, first, last, damage.append):
+                start, end = max(first, line[0].start_us), min(last, max(map(end_of, line)))
+                for commit in summaries(line, first, last, damage.append, warn):
                     progress(max(min(commit.time_us, end) - start, 0), end - start)
                     if role in (None, commit.role) and any(map(matches, commit.changes)):
                         is_found = True

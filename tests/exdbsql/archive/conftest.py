@@ -1,5 +1,7 @@
 """An archive in a folder, with short pauses."""
 
+import re
+from contextlib import contextmanager
 from itertools import count
 
 import pytest
@@ -7,6 +9,9 @@ from click.testing import CliRunner
 
 import exdbsql
 from exdbsql.archive import archiver
+from exdbsql.archive.layout import as_time
+from exdbsql.engine.txn import state
+from exdbsql.schema.distribution.hybrid_clock import wall_clock_us
 from exdbsql.shell.cli import main
 from waiting import eventually
 
@@ -46,9 +51,43 @@ class Archive:
         with exdbsql.connect(copy) as con:
             return sorted(row[0] if len(row) == 1 else row for row in con.execute(sql))
 
+    def choices(self, sql="TABLE t", **moment):
+        """The rows at a time, or those of each choice that the error about a clock step offers."""
+        try:
+            return [self.restored(sql, **moment)]
+        except exdbsql.InvalidParameterError as error:
+            if "stepped back" not in error.message:
+                raise
+            offered = re.findall(r"--before ([\d:]+)|the end", error.message)
+        return [self.restored(sql, **moment | {"to": None, "before": one or None}) for one in offered]
+
 
 @pytest.fixture
 def archive(tmp_path, monkeypatch):
     monkeypatch.setattr(archiver, "INTERVAL_S", 0.01)
     monkeypatch.setattr(archiver, "RETRY_S", 0.01)
     return Archive(tmp_path)
+
+
+class Clock:
+    """The clock of all databases that are opened later."""
+
+    offset_s = 0
+
+    def __call__(self):
+        return wall_clock_us() + int(self.offset_s * 10**6)
+
+    @contextmanager
+    def stepped(self, seconds):
+        self.offset_s += seconds
+        yield
+        self.offset_s -= seconds
+
+    def now(self):
+        return as_time(self())
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    monkeypatch.setattr(state, "wall_clock_us", made := Clock())
+    return made

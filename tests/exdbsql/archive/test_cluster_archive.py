@@ -219,9 +219,8 @@ def test_a_transaction_with_replicated_and_own_rows_stays_whole(archive, tmp_pat
     """A node-local commit overtakes it on its origin, where it therefore has a later time."""
     with nodes(tmp_path / "old") as old:
         cons, engine = [archiving(archive, old, node) for node in range(2)], old.databases[0].engine
-        with monkeypatch.context() as patch:
-            patch.setattr(engine, "clock_us", partial(int, engine.clock_us() + 60 * 10**6))
-            cons[0].execute("INSERT INTO l VALUES (1)")
+        monkeypatch.setattr(engine, "clock_us", lambda clock=engine.clock_us: clock() + 60 * 10**6)
+        cons[0].execute("INSERT INTO l VALUES (1)")
         both = "WITH own AS (INSERT INTO l VALUES (2)) INSERT INTO t VALUES (2)"
         everywhere(archive, old, cons, both, "INSERT INTO l VALUES (3)", "DELETE FROM t")
     written, deleted = archive.history("--table", "t")

@@ -2,9 +2,7 @@
 
 import os
 import shutil
-from datetime import datetime
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
@@ -41,11 +39,17 @@ def test_the_last_backup_before_a_restart_in_memory_is_kept(database, tmp_path):
 
 
 def test_a_repeated_time_replaces_no_backup(database, tmp_path, monkeypatch):
-    monkeypatch.setattr(
-        "exdbsql.backup.source.datetime", SimpleNamespace(now=lambda zone: datetime(2020, 1, 1, tzinfo=zone))
-    )
+    monkeypatch.setattr(database.engine, "clock_us", lambda: 10**15)
     run(database, schedule(database, tmp_path), 2)
     assert len(os.listdir(tmp_path)) == 2
+
+
+def test_backups_from_a_clock_that_was_ahead_neither_delay_nor_displace_others(database, tmp_path, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(database.engine, "clock_us", lambda clock=database.engine.clock_us: clock() + 10**12)
+        run(database, schedule(database, tmp_path), 2)
+    assert schedule(database, tmp_path).pause_s() == 0
+    assert run(database, schedule(database, tmp_path), 2) == sorted(os.listdir(tmp_path))
 
 
 def test_a_failure_is_reported_and_retried(database, tmp_path, caplog):
