@@ -38,9 +38,6 @@ def test_positions_continue_through_the_upgrade(tmp_path):
         assert "can lose changes" in cluster.log(0, 1000)
         *inserts, end = resume(1, 0)
 
-        run(0, "SELECT lo_from_bytea(7, repeat('x', 45000000)::bytea)")  # It is large enough to be staged.
-        assert run(1, "SELECT lo_get(7, 44999999, 9)") == [(b"x",)]
-
         for node in 1, 2:
             cluster.upgrade(node)
         run(0, "ALTER CLUSTER UPGRADE")
@@ -49,3 +46,13 @@ def test_positions_continue_through_the_upgrade(tmp_path):
         assert len(resume(2, inserts[149])) == 1001
         later = resume(0, end)
         assert len(set(later)) == 1003 and resume(1, later[149]) == later[150:]
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(600)
+def test_the_release_applies_a_staged_large_object(tmp_path):
+    with released.running(tmp_path, "", is_disk=True, upgraded=[0], commit=released.LEVEL_4_COMMIT) as cluster:
+        with cluster.connect(0) as con:
+            con.execute("SELECT lo_from_bytea(7, repeat('x', 45000000)::bytea)")
+        with cluster.connect_consistent(1) as con:
+            assert con.execute("SELECT lo_get(7, 44999999, 9)").fetchall() == [(b"x",)]

@@ -38,7 +38,7 @@ class StreamMachine(StagingMachine):
         history.followed = {("", False)}
 
     def _works(self):
-        return self._transfer, self._name, self._name, self._load, self._burst
+        return self._transfer, self._name, self._name, self._load
 
     def _name(self, transaction, rng):
         """Rivals take one word, for a moment or for good."""
@@ -47,8 +47,11 @@ class StreamMachine(StagingMachine):
         if rng.random() < 0.6:
             self._run(transaction, f"DELETE FROM code WHERE id = {key}")
 
-    def _burst(self, transaction, rng):
-        self._run(transaction, "INSERT INTO pet SELECT -g FROM generate_series(1, 150) g")
+    def _transfer(self, transaction, rng):
+        if rng.random() < 0.7:
+            super()._transfer(transaction, rng)
+            return
+        self._run(transaction, "INSERT INTO pet SELECT -g FROM generate_series(1, 400) g")
         self._run(transaction, "DELETE FROM pet WHERE id < 0")
 
     def _commit(self, transaction):
