@@ -57,6 +57,12 @@ def convert_outputs(context: StatementContext, plan: Plan, types: Sequence[SqlTy
         case Project():
             exprs = [*plan.exprs]
             for i, t in enumerate(types):
+                if t and isinstance(column := exprs[i], Column) and not column.type and isinstance(plan.child, Derived):
+                    # `projected` has passed on untyped literals. Only they can take a type.
+                    below = [t if at == column.index else None for at in range(plan.child.width)]
+                    inner = convert_outputs(context, plan.child.plan, below)
+                    exprs[i] = replace(column, type=output_columns(inner)[column.index].type)
+                    plan = replace(plan, child=replace(plan.child, plan=inner))
                 exprs[i] = _converted(context, exprs[i], t)
             return replace(plan, exprs=tuple(exprs), columns=_retyped(plan.columns, exprs))
         case Values():
@@ -83,6 +89,8 @@ def convert_outputs(context: StatementContext, plan: Plan, types: Sequence[SqlTy
 
 def _wrapped(context: StatementContext, plan: Plan, types: Sequence[SqlType | None]) -> Plan:
     """A projection that converts on top of a plan whose own order or duplicates depend on the types that it has."""
+    untyped = [None if c.type else t for c, t in zip(output_columns(plan), types, strict=False)]
+    plan = convert_outputs(context, plan, untyped)
     return projected(context, plan, lambda row: [_converted(context, e, t) for e, t in zip(row, types, strict=False)])
 
 
