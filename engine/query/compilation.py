@@ -406,5 +406,6 @@ def _written(bound: BoundStatement, context: StatementContext) -> str | None:
 def _result_columns(bound: BoundStatement, context: StatementContext) -> tuple[ResultColumn, ...]:
     collations = context.result_collations
     return tuple(
-        ResultColumn(c.name, c.type or TEXT, c.origin, collations.get(at)) for at, c in enumerate(bound.columns)
+        ResultColumn(c.name, c.type or TEXT, c.origin, collations.get(at), c.domain)
+        for at, c in enumerate(bound.columns)
     )

@@ -35,6 +35,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Sequence as SequenceDefinition
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.syntax.parse import Placeholders
+from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.record import Shape
 
@@ -49,11 +50,13 @@ class ResultColumn:
     type: SqlType
     origin: Origin | None = None
     collation: str | None = None
+    domain: Domain | None = None
 
 
 def record_shape(columns: Sequence[ResultColumn]) -> Shape:
     """The shape of a ``record`` that takes a row of a result."""
-    return Shape(tuple((one.name, one.type) for one in columns), collations=tuple(one.collation for one in columns))
+    collations, domains = tuple(one.collation for one in columns), tuple(one.domain for one in columns)
+    return Shape(tuple((one.name, one.type) for one in columns), collations=collations, domains=domains)
 
 
 class FreshPlan(NamedTuple):

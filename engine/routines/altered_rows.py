@@ -13,7 +13,8 @@ from dataclasses import replace
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.versions import Row
-from exdbsql.engine.query.functions.enum_versions import Conversion, changed_type
+from exdbsql.engine.query.functions.conversions import shape_of
+from exdbsql.engine.query.functions.enum_versions import Conversion, changed_type, row_types_in
 from exdbsql.engine.query.semantics.plan_shapes import make_room
 from exdbsql.engine.routines import parts
 from exdbsql.engine.routines.casts import Casts, Typed
@@ -73,8 +74,9 @@ def _as_held(casts: Casts, txn: Transaction, variable: Variable, value: Any) -> 
         return in_version(casts, txn, casts.present(declared), value), casts.present(declared)
     kind = value.shape.composite
     if any((one.element or one).is_record for one in value.shape.types):
-        kind = with_parts(kind, lambda part: casts.present(part) if base_and_domain(part)[0].is_record else part)
-        value = kind.shape(*map(Conversion(casts.dictionary, txn).value, value.shape.types, kind.shape.types, value))
+        kind = with_parts(kind, lambda part: casts.present(part) if row_types_in(part) else part)
+        shape = shape_of(kind)
+        value = shape(*map(Conversion(casts.dictionary, txn).value, value.shape.types, shape.types, value))
     return value, replace(declared, base=kind) if isinstance(declared, Domain) else kind
 
 

@@ -87,7 +87,9 @@ class VisibleVariables(Variables):
         name = parts[count] if count < len(parts) else None
         if (at := Reference(variable, name).position) is not None:
             key = Key(self._positions[Reference(variable, name)], None, f"{variable.name}.{name}")
-            return Variable(key, (variable.type.attributes or ())[at][1], variable.field_collation(at)), count + 1
+            return Variable(
+                key, (variable.type.attributes or ())[at][1], variable.field_collation(at), variable.field_domain(at)
+            ), count + 1
         position, kind = self._positions.get(Reference(variable)), variable.type
         if position is None:
             return None
@@ -95,12 +97,17 @@ class VisibleVariables(Variables):
             if name in shape.names:
                 at = shape.names.index(name)
                 return Variable(
-                    Key(position, at, f"{variable.name}.{name}"), shape.types[at], variable.field_collation(at, shape)
+                    Key(position, at, f"{variable.name}.{name}"),
+                    shape.types[at],
+                    variable.field_collation(at, shape),
+                    variable.field_domain(at, shape),
                 ), count + 1
             kind = shape.composite or record_of(shape.attributes)
         elif variable.is_dynamic and name is not None:
             raise unassigned(variable.name)
-        return Variable(Key(position, None, variable.name), kind, variable.collation), count
+        return Variable(
+            Key(position, None, variable.name), kind, variable.collation, base_and_domain(variable.declared)[1]
+        ), count
 
     def numbered(self, number: int) -> Variable | None:
         found = self.named([f"${number}"])

@@ -15,6 +15,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError, raised_error
 from exdbsql.schema.lexer.identifiers import quote_text
 from exdbsql.schema.plpgsql import nodes
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.record import Record, Shape
@@ -141,10 +142,15 @@ def _parameters(statement: NestedStatement, values: Row) -> str | None:
 
 
 class ResultRows:
-    """The `Finish` of RETURN QUERY, whose result is a list of values of the routine's type."""
+    """The `Finish` of RETURN QUERY, whose result is a list of values of the routine's type.
+
+    Attributes:
+        domains: those of the output arguments, by position. A column that has another type is checked.
+    """
 
     def __init__(self, casts: Casts, declared: SqlType, follows: bool = False) -> None:
         self._casts, self._declared, self._follows = casts, declared, follows
+        self.domains: Mapping[int, SqlType] = {}
         self._type = kind = base_and_domain(declared)[0]
         mismatch = "structure of query does not match function result type"
         self._cast = RowCast(casts, declared_fields(kind) if kind.is_record else [declared], mismatch=mismatch)
@@ -161,6 +167,9 @@ class ResultRows:
         if kind.attributes is None:
             return list(map(Record, rows, repeat(Shape(columns))))
         records = list(map(Record, self._cast.rows(txn, columns, rows), repeat(shape_of(kind))))
+        for at, domain in self.domains.items():
+            for record in yielding(records) if statement.record.domains[at] != domain else ():
+                self._casts.value(txn, (record[at], record.shape.types[at]), domain)
         return records if kind is declared else [self._casts.value(txn, (one, kind), declared) for one in records]
 
 
@@ -184,8 +193,9 @@ def returned_row(casts: Casts, declared: SqlType, mismatch: str, follows: bool =
                 and (now := casts.at(host.dictionary)) is not casts
             ):
                 present = now.present(kind)
-                return casts.value(txn, (returned_row(now, present, mismatch)(host, txn, typed), present), declared)
-            value = cast.record(txn, value)
+                value = casts.value(txn, (returned_row(now, present, mismatch)(host, txn, typed), present), kind)
+            else:
+                value = cast.record(txn, value)
         return value if kind is declared else casts.value(txn, (value, kind), declared)
 
     return checked

@@ -79,9 +79,11 @@ class Returns:
 
     def return_query(self, node: nodes.ReturnQuery) -> None:
         builder, commands = self._builder, self._commands
-        rows = builder.kept(
-            commands.run(node.query, results.ResultRows(commands.environment.casts, self._result.type, self._follows))
-        )
+        finish = results.ResultRows(commands.environment.casts, self._result.type, self._follows)
+        if self._result.has_row_of_outputs and not commands.environment.counts_steps:
+            outputs = enumerate(self._result.outputs)
+            finish.domains = {at: one.declared for at, one in outputs if one.declared is not one.type}
+        rows = builder.kept(commands.run(node.query, finish))
         builder.add(f"{RESULTS} += {rows}")
         commands.count(f"len({rows})")
 

@@ -67,7 +67,9 @@ class _SqlFunction:
                 return [] if self._call.routine.returns_set else None
             place, converter = 0, self._converter
             if converter is None or converter[0] != columns:
-                made = result_function(self._call, columns, self._host.names().dictionary)
+                names, last = self._host.names(), self._statements[-1] if columns else None
+                domains = last.record.domains if last and not names.path.is_stored else ()  # An index keeps its keys.
+                made = result_function(self._call, columns, names.dictionary, domains)
                 converter = self._converter = columns, made
             place, convert = len(self._texts), converter[1]
             if self._call.routine.returns_set:

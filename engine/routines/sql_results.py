@@ -3,27 +3,36 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
+from itertools import starmap
 from typing import Any
 
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.binder import domain_casts
+from exdbsql.engine.query.binder.scalars import field_domains
 from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.functions.conversions import apply_modifiers, can_assign, convert, record_call
 from exdbsql.engine.query.functions.enum_versions import in_version, present_type
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.semantics.partition_rows import as_parent_row
+from exdbsql.engine.routines.casts import declared_fields
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import INVALID_DEFINITION
-from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.domain_types import Domain, base_and_domain
 from exdbsql.schema.types.sql_types import SqlType, record_of
 
 Columns = Sequence[tuple[str, SqlType]]
 
 
-def result_expression(call: RoutineCall, columns: Columns | None, dictionary: Dictionary) -> Expr:
-    """The result over a row with these columns as relation 1. Raises 42P13 if they do not fit."""
+def result_expression(
+    call: RoutineCall, columns: Columns | None, dictionary: Dictionary, domains: Sequence[Domain | None] = ()
+) -> Expr:
+    """The result over a row with these columns as relation 1. Raises 42P13 if they do not fit.
+
+    The fields of the result are checked against their domains if the `domains` of the columns are given.
+    """
     expected, domain = base_and_domain(call.result_type)
     result = present_type(dictionary, expected)
 
@@ -43,6 +52,7 @@ def result_expression(call: RoutineCall, columns: Columns | None, dictionary: Di
         if not can_assign(row[0].known_type, result):
             raise mismatch(f"Actual return type is {row[0].known_type.unconstrained}.")
         value = row[0] if result.is_record and not result.is_composite else _assigned(row[0], result)
+        value = value if row[0].type == result or not domains else field_domains.checked(dictionary, value)
     elif result.attributes is None:
         value = record_call(record_of(columns), row)
     else:
@@ -56,16 +66,29 @@ def result_expression(call: RoutineCall, columns: Columns | None, dictionary: Di
                 raise mismatch(f"Final statement returns {types} at column {number}.")
         if len(row) != len(result.attributes):
             raise mismatch(f"Final statement returns too {'many' if len(row) > len(pairs) else 'few'} columns.")
-        value = record_call(result, [_assigned(column, kind) for column, kind in pairs])
+        declared = declared_fields(result if result.is_composite else call.declared_result)
+        fields = map(partial(_field, dictionary), starmap(_assigned, pairs), declared, domains or declared)
+        value = record_call(result, list(fields))
     value = value if result == expected else in_version(dictionary, value, expected)
     return value if domain is None else domain_casts.checked(dictionary, domain, value)
+
+
+def _field(dictionary: Dictionary, value: Expr, declared: SqlType, given: SqlType | None) -> Expr:
+    """As in PostgreSQL, a value that has the domain already is not checked. It may be NULL after an outer join."""
+    if isinstance(declared, Domain) and declared != given:
+        return domain_casts.checked(dictionary, declared, value)
+    return value
 
 
 def _assigned(value: Expr, target: SqlType) -> Expr:
     return apply_modifiers(convert(value, target), target, explicit=False)
 
 
-def result_function(call: RoutineCall, columns: Columns | None, dictionary: Dictionary) -> Callable[[Any, Any], Any]:
+def result_function(
+    call: RoutineCall, columns: Columns | None, dictionary: Dictionary, domains: Sequence[Domain | None]
+) -> Callable[[Any, Any], Any]:
     """`result_expression` as a function of the transaction and a row."""
     module, compiler = expression_compiler(Definitions(dictionary, {}), {1: "row"})
-    return compile_function(module, ["txn", "row"], compiler.value(result_expression(call, columns, dictionary)))
+    return compile_function(
+        module, ["txn", "row"], compiler.value(result_expression(call, columns, dictionary, domains))
+    )

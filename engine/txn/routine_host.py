@@ -17,8 +17,8 @@ from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.triggers import Event, Trigger
 from exdbsql.schema.notices import Notice
-from exdbsql.schema.types.domain_types import variable_collation
-from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.domain_types import Domain, variable_collation
+from exdbsql.schema.types.sql_types import SqlType, record_of
 from exdbsql.schema.values.record import Shape
 
 if TYPE_CHECKING:
@@ -34,7 +34,7 @@ class RoutineCall(NamedTuple):
         argument_types: one for each of ``routine.arguments``, with polymorphic types resolved.
         result_type: of the value or of each element of a set. A record type has its attributes if they are known.
         is_support: whether an aggregate makes the call. Its owner then needs EXECUTE, and not the current role.
-        collation: the user-defined collation of the call, which its text arguments have in the body.
+        collation: the collation of the call, which its text arguments have in the body.
         oid, owner: those of the routine in the dictionary that had this definition. DDL may change it during the call.
     """
 
@@ -53,6 +53,15 @@ class RoutineCall(NamedTuple):
             if dictionary.oid_of.routine(one) == self.oid:
                 return one
         return namesakes[0] if namesakes else None
+
+    @property
+    def declared_result(self) -> SqlType:
+        """The result type. In a row of output arguments, the fields have their domains."""
+        pairs, row = zip(self.routine.arguments, self.argument_types, strict=True), self.result_type
+        outputs = [kind for one, kind in pairs if one.mode in ("out", "inout", "table")]
+        if len(outputs) > 1 or (outputs and self.routine.kind == "procedure"):
+            return record_of((name, kind) for (name, _), kind in zip(row.attributes or (), outputs, strict=True))
+        return row
 
     def collation_of(self, declared: SqlType) -> str | None:
         """The collation of an argument of a type."""
@@ -96,6 +105,7 @@ class Variable(NamedTuple):
     key: Any
     type: SqlType
     collation: str | None = None
+    domain: Domain | None = None
 
 
 class Variables(Protocol):

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -31,7 +32,9 @@ class ColumnInfo:
     origin: tuple[int, int] | None = field(default=None, compare=False, repr=False)
     """Likewise, the OID of the table or view and the number of the column that the result column repeats."""
     collation: str | None = field(default=None, compare=False, repr=False)
-    """Likewise, its user-defined collation."""
+    """Likewise, its collation."""
+    domain: Domain | None = field(default=None, compare=False, repr=False)
+    """Likewise, its domain."""
 
     @property
     def description(self) -> tuple[str, str, None, int | None, int | None, int | None, None]:

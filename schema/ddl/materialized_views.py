@@ -15,7 +15,8 @@ from exdbsql.schema.model.queries import canonical_query
 from exdbsql.schema.model.table import Column, Table, TableKind
 from exdbsql.schema.model.table_rules import require_new_column
 from exdbsql.schema.syntax.reader import END
-from exdbsql.schema.types.type_names import read_type
+from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.type_names import read_declared_type
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 
@@ -59,7 +60,8 @@ def _read_create(reader: UtilityReader) -> ddl.CreateMaterializedView:
     while not columns or reader.accept(","):
         column = reader.name("a column")
         require_new_column(column, list(columns))
-        columns[column] = Column(column, read_type(reader), collation=read_collation(reader))
+        base, domain = base_and_domain(read_declared_type(reader))
+        columns[column] = Column(column, base, domain=domain, collation=read_collation(reader))
     reader.expect(")")
     storage = accept_view_parameters(reader)
     table = Table(0, name, TableKind.REPLICATED, tuple(columns.values()), query=read_query(reader), is_populated=False)

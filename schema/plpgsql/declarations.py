@@ -128,5 +128,5 @@ def _model(source: Source, parts: list[str]) -> Variable | Attribute:
             return variable
         for at, (name, kind) in enumerate(variable.type.attributes or ()):
             if name == parts[-1]:
-                return Attribute(name, kind, collation=variable.field_collation(at))
+                return Attribute(name, kind, variable.field_domain(at), variable.field_collation(at))
     return source.types.of_column(parts)

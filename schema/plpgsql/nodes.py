@@ -9,7 +9,7 @@ from typing import Literal, NamedTuple
 
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.composite_types import Composite
-from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.domain_types import Domain, base_and_domain
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.record import Shape
 
@@ -43,6 +43,13 @@ class Variable:
     def is_dynamic(self) -> bool:
         """Whether it is a ``record``, which takes the fields of each value that is assigned to it."""
         return self.is_row and self.type.attributes is None
+
+    def field_domain(self, position: int, shape: Shape | None = None) -> Domain | None:
+        """The domain of a field. `shape` is that of the value of a ``record``."""
+        kind = self.type if shape is None else shape.composite
+        if isinstance(kind, Composite):
+            return kind.members[position].domain
+        return shape.domains[position] if shape is not None and shape.domains else None
 
     def field_collation(self, position: int, shape: Shape | None = None) -> str | None:
         """The collation of a field. `shape` is that of the value of a ``record``."""

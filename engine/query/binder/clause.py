@@ -57,6 +57,14 @@ class ExpressionBinder(ABC):
     def call(self, node: syntax.Expression, name: str, args: list[Expr]) -> Expr:
         """A call of a scalar function from the table."""
 
+    @abstractmethod
+    def common_domain(self, nodes: Sequence[syntax.Expression]) -> SqlType | None:
+        """The domain that all of some bound expressions have."""
+
+    @abstractmethod
+    def with_checked_fields(self, value: Expr) -> Expr:
+        """A value that fails if the domain of one of its fields does not allow it."""
+
     def for_clause(
         self, clause: str, grouping: Grouping | None = None, sets: SetCalls | None = None
     ) -> ExpressionBinder:

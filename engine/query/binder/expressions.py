@@ -25,6 +25,7 @@ from exdbsql.engine.query.binder.scalars import (
     rows,
     structures,
     texts,
+    value_domains,
     whole_rows,
 )
 from exdbsql.engine.query.binder.system import role_functions, system_columns
@@ -80,7 +81,16 @@ class NodeBinder(ExpressionBinder):
 
     @recursive
     def bind(self, node: syntax.Expression) -> Expr:
-        return self._methods[type(node)](self, node)
+        expr = self._methods[type(node)](self, node)
+        if self.context.dictionary.types:
+            self.context.bound[node] = expr
+        return expr
+
+    def common_domain(self, nodes: Sequence[syntax.Expression]) -> SqlType | None:
+        return value_domains.common_domain(self, nodes)
+
+    def with_checked_fields(self, value: Expr) -> Expr:
+        return field_domains.checked(self.context.dictionary, value)
 
     # leaves
 

@@ -29,5 +29,5 @@ def type_of_view(dictionary: Dictionary, view: View, query: Plan, width: int | N
     """The type of a view's rows. Its bound query may have hidden columns after the first `width`."""
     columns, collations = output_columns(query)[:width], result_collations(dictionary, query)
     names = [*view.columns, *(column.name for column in columns[len(view.columns) :])]
-    members = (Attribute(names[at], one.type or TEXT, collation=collations.get(at)) for at, one in enumerate(columns))
+    members = (Attribute(names[at], one.type or TEXT, one.domain, collations.get(at)) for at, one in enumerate(columns))
     return composite_type(row_type_name(view.name), members, "view")

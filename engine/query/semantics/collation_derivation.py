@@ -27,6 +27,7 @@ from exdbsql.schema.types.domain_types import variable_collation
 
 COLLATE: Final = "COLLATE"
 """The name of the `Call` that marks a COLLATE clause until collations are applied."""
+_STRENGTHS: Final = {"implicit": 0, "variable": 1, "collation": 2}
 _COLLATION_MISMATCH: Final = "42P21"
 _INDETERMINATE_COLLATION: Final = "42P22"
 
@@ -35,7 +36,7 @@ class Derivation(NamedTuple):
     """No name means the default collation. Several names are an error only where a collation is needed."""
 
     names: frozenset[str] = frozenset()
-    explicit: bool = False
+    strength: int = 0
 
 
 def stored_collation(names: Names, parts: tuple[str, ...]) -> str:
@@ -50,6 +51,12 @@ def stored_collation(names: Names, parts: tuple[str, ...]) -> str:
 def with_implicit_collation(arg: Expr, name: str) -> Expr:
     """A value that has a collation as a column would."""
     return Call(arg.type, arg.nullable, COLLATE, "{0}", (arg,), names=(("implicit", name),))
+
+
+def with_variable_collation(context: StatementContext, arg: Expr, name: str) -> Expr:
+    """The value of a variable. Its built-in collation overrides that of a column, where PostgreSQL has a conflict."""
+    kind = "implicit" if name in context.dictionary.collations else "variable"
+    return Call(arg.type, arg.nullable, COLLATE, "{0}", (arg,), names=((kind, name),))
 
 
 def with_merged_collation(arg: Expr, args: Iterable[Expr]) -> Expr:
@@ -69,12 +76,18 @@ def with_collation(context: StatementContext, arg: Expr, name: str) -> Expr:
     texts = name, context.text, *(view.query for view in filter(None, map(known.views.get, collated)))
     if (
         known.collations
+        or (context.variables is not None and not context.computes_stored_values)
         or any(getattr(known.types.get(one), "collation", None) for one in collated)
         or any(ICU_SUFFIX in text for text in texts)
         or any(map(has_icu_column, filter(None, map(known.tables.get, collated))))
     ):
         return Call(arg.type, arg.nullable, COLLATE, "{0}", (arg,), names=(("collation", name),))
     return arg
+
+
+def uses_collations(dictionary: Dictionary) -> bool:
+    """Whether any definition is a collation or names one."""
+    return bool(dictionary.collations or directory_of(dictionary).get(Trait.COLLATED))
 
 
 def has_icu_column(table: Table) -> bool:
@@ -104,22 +117,27 @@ def row_members(call: Expr) -> tuple[Attribute, ...]:
 
 def _merged(parts: Iterable[Derivation]) -> Derivation:
     found = list(parts)
-    explicit = [part for part in found if part.explicit]
-    names = frozenset(name for part in explicit or found for name in part.names)
-    if explicit and len(names) > 1:
+    strength = max((part.strength for part in found), default=0)
+    names = frozenset(name for part in found if part.strength == strength for name in part.names)
+    if strength == _STRENGTHS["collation"] and len(names) > 1:
         first, second, *_ = sorted(names)
         message = f'collation mismatch between explicit collations "{first}" and "{second}"'
         raise ProgrammingError(message, sqlstate=_COLLATION_MISMATCH)
-    return Derivation(names, bool(explicit))
+    return Derivation(names, strength)
 
 
 class Collations:
-    """The collations within one statement, whose relation numbers are unique."""
+    """The collations within one statement, whose relation numbers are unique.
+
+    Attributes:
+        passes_built_in: false in the expressions of tables and indexes, whose results must not depend on a node's ICU.
+    """
 
     def __init__(
         self, dictionary: Dictionary, nodes: list[Any], tables: Mapping[int, Table], ctes: Mapping[int, p.Plan]
     ) -> None:
         self._tables, self._nodes = tables, nodes
+        self.passes_built_in = True
         self._rules = {name: one.rule for name, one in dictionary.collations.items()}
         self.has_key_rules = any(map(is_nondeterministic, self._rules.values()))
         self.relations = {node.rel: node for node in nodes if isinstance(node, p.RELATIONS)}
@@ -143,13 +161,18 @@ class Collations:
 
     def of_result(self, plan: p.Plan) -> dict[int, str]:
         """See `StatementContext.result_collations`."""
-        found = (self.user_defined(self.output(plan, at)) for at in range(len(p.output_columns(plan))))
+        found = (self.passed_on(self.output(plan, at)) for at in range(len(p.output_columns(plan))))
         return {at: name for at, name in enumerate(found) if name}
 
     def user_defined(self, *operands: Expr | Derivation) -> str | None:
         """The stored name of the collation of some operands, if that is one user-defined collation."""
         names = self._names(operands) if self._rules else ()
         return next((name for name in names if len(names) == 1 and name in self._rules), None)
+
+    def passed_on(self, *operands: Expr | Derivation) -> str | None:
+        """The collation that some operands give to a result or a routine, if it is one and not the default."""
+        names = self._names(operands) - {"default"}
+        return min(names) if len(names) == 1 and self.passes_built_in else self.user_defined(*operands)
 
     def key_rule(self, *operands: Expr | Derivation) -> str | None:
         """Like `order_rule`, for a test of equality. Only a nondeterministic collation matters to it."""
@@ -203,7 +226,7 @@ class Collations:
     def _derive(self, expr: Expr) -> Derivation:
         match expr:
             case Call() if expr.name == COLLATE and expr.names:
-                return Derivation(frozenset([expr.names[0][1]]), explicit=expr.names[0][0] != "implicit")
+                return Derivation(frozenset([expr.names[0][1]]), _STRENGTHS[expr.names[0][0]])
             case Call() if name := domain_collation(expr):
                 return self._of_call(expr, name)
             case Call(name="field", args=(Expr(type=Composite(members=members)),)):

@@ -5,6 +5,7 @@ point order. :mod:`.nondeterministic` does the same for equality.
 """
 
 from collections.abc import Mapping
+from copy import copy
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final, TypeVar
@@ -26,6 +27,8 @@ from exdbsql.engine.query.semantics.collation_derivation import (
     domain_collation,
     has_icu_column,
     row_members,
+    uses_collations,
+    with_implicit_collation,
 )
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.nondeterministic import EqualityKeys, KeyFunction, key_call, keyed_plan
@@ -55,6 +58,7 @@ def collate_statement(
     nodes, collations = _analyzed(context.dictionary, body, ctes, rows)
     context.result_collations = {}
     if collations is not None:
+        collations.passes_built_in = not context.computes_stored_values
         if isinstance(body, (p.Plan, Change)):
             context.result_collations = collations.of_result(_result(body))
         body = _Rewriter(collations, context).apply(body)
@@ -64,8 +68,8 @@ def collate_statement(
 
 
 def result_collations(dictionary: Dictionary, query: p.Plan) -> dict[int, str]:
-    """The user-defined collations of the columns of a query to which they have not yet been applied."""
-    collations = _analyzed(dictionary, query, (), None)[1] if dictionary.collations else None
+    """The collations of the columns of a query to which they have not yet been applied."""
+    collations = _analyzed(dictionary, query, (), None)[1] if uses_collations(dictionary) else None
     return {} if collations is None else collations.of_result(query)
 
 
@@ -82,7 +86,7 @@ def _analyzed(
             tables[part.row.row_rel] = part.row.table
         if isinstance(part, Insert) and part.conflict is not None:
             tables[part.conflict.old_rel] = tables[part.conflict.excluded_rel] = part.row.table
-    if any(map(has_icu_column, tables.values())) or any(map(_is_clause, nodes)):
+    if any(one.collation for table in tables.values() for one in table.columns) or any(map(_is_clause, nodes)):
         return nodes, Collations(dictionary, nodes, tables, {number: _result(part) for number, part in ctes})
     return nodes, None
 
@@ -98,6 +102,7 @@ def collate_definition(
     if not (table and has_icu_column(table)) and not any(map(_is_clause, nodes)):
         return expr
     collations = Collations(dictionary, nodes, {rel: table} if table else {}, {})
+    collations.passes_built_in = False
     result: Expr = _Rewriter(collations, None).apply(expr)
     return key_call(icu.collation_key, result, collations.key_rule(expr) if is_key else None)
 
@@ -121,6 +126,12 @@ def _result(part: p.Plan | Change) -> p.Plan:
         return part
     returning = part.returning or Returning((), ())
     return p.Values((returning.exprs,), returning.columns)
+
+
+def _with_inputs_in(collation: str, context: StatementContext, function: Expr) -> Expr:
+    """Apply the collation of an aggregate's arguments to one of its functions."""
+    marked = p.rewrite(function, lambda one: with_implicit_collation(one, collation) if type(one) is Column else None)
+    return collate_statement(copy(context), marked)
 
 
 def _sort_key(collation: str, value: Any) -> Any:
@@ -183,10 +194,12 @@ class _Rewriter:
         if old.name == COLLATE:
             return new.args[0]
         if new.routine is not None:
-            return replace(new, routine=new.routine._replace(collation=self._collations.user_defined(*old.args)))
+            is_indexed = self._context is not None and self._context.is_indexed(new.routine.routine)
+            passed = self._collations.user_defined if is_indexed else self._collations.passed_on
+            return replace(new, routine=new.routine._replace(collation=passed(*old.args)))
         if old.name == "record":
             keys = [(i, partial(_sort_key, name)) for i, arg in enumerate(old.args) if (name := self._name(arg))]
-            names = tuple(map(self._collations.user_defined, old.args))
+            names = tuple(map(self._collations.passed_on, old.args))
             shapes = (
                 (label, replace(shape, sort_keys=tuple(keys), collations=shape.collations or names))
                 for label, shape in new.names
@@ -209,6 +222,9 @@ class _Rewriter:
         )
 
     def _aggregate(self, old: p.AggregateCall, new: p.AggregateCall) -> p.AggregateCall:
+        if (machine := new.machine) and self._context and (name := self._collations.passed_on(*old.args)):
+            step, final = (_with_inputs_in(name, self._context, one) for one in (machine.step, machine.final))
+            new = replace(new, machine=replace(machine, step=step, final=final))
         if old.name in ("min", "max"):
             return replace(new, args=(self._key(new.args[0], self._name(*old.args), icu.reversible_key),))
         if old.name in RANKS:

@@ -87,9 +87,11 @@ class StatementContext:
         session_names: in the query of a view, the names of the session. The system catalogs show its database.
         field_call_names: in the query of a materialized view, the names for a call ``row.f`` that a release stored.
         variables: set for a statement of a routine, which has no lifted literals and no other parameters.
-        result_collations: for each output column of the query, its user-defined collation.
+        result_collations: for each output column of the query, its collation.
         called: the routine of the dictionary that each call means.
         node_types: if set, it receives the type of each expression.
+        bound: the result for each expression, if the dictionary has types.
+        declared: the type of each variable and call of a routine. It and its fields may be domains.
         defined_rows: the type that a column definition list gives to a call in FROM.
         procedure: the procedure of a CALL statement.
         inlining: the functions whose bodies are being bound in place of their calls.
@@ -128,6 +130,8 @@ class StatementContext:
     result_collations: dict[int, str] = field(default_factory=dict)
     called: dict[syntax.Node, Routine] = field(default_factory=dict)
     node_types: dict[syntax.Node, SqlType | None] | None = None
+    bound: dict[syntax.Node, Expr] = field(default_factory=dict)
+    declared: dict[syntax.Node, SqlType] = field(default_factory=dict)
     defined_rows: dict[syntax.Node, SqlType] = field(default_factory=dict)
     procedure: RoutineCall | None = None
     inlining: tuple[Routine, ...] = ()
@@ -166,6 +170,15 @@ class StatementContext:
     def is_isolated(self) -> bool:
         """Whether the statement belongs to a routine that runs without a session."""
         return self.variables is not None and (self.session_names or self.names).path.is_stored
+
+    @property
+    def computes_stored_values(self) -> bool:
+        """Whether it is an expression of a table or an index. Its results must stay those of the releases."""
+        return bool(self.owner) or self.is_isolated
+
+    def is_indexed(self, routine: Routine) -> bool:
+        """Whether an index calls a routine of this name. A query's call must then be bound as that of the index is."""
+        return any(self.dictionary.references.keys(("routine", routine.name), "indexes"))
 
     @property
     def call_names(self) -> Names:

@@ -117,7 +117,7 @@ class Source:
 
     def domain(self, index: int) -> Domain | None:
         """The domain of a column."""
-        if self.joined is not None:
+        if self.joined is not None and not self.domains:
             return self.joined[index].domain()
         if self.table is not None:
             return self.table.columns[index].domain if index < len(self.table.columns) else None
@@ -292,6 +292,7 @@ class Scope:
         fields = [Visible(name, None, 0, value) for name, value in self.context.variable_fields(found[0])]
         source = joined_source(node.parts[-1], self.context.new_rel(), fields, [one.name for one in fields])
         source.fields_of = [owned_fields(found[0].type)]
+        source.domains = [one.domain for one in getattr(self.context.variable(found[0]).type, "members", ())]
         return source
 
     def origin(self, expr: Expr) -> Origin | None:

@@ -1,12 +1,13 @@
 """CREATE TABLE AS: creates a table and inserts the result of a query in one transaction.
 
-As in PostgreSQL, the table has no constraints. The query runs only on this node. Other nodes receive a CREATE TABLE
+As in PostgreSQL, the table has no constraints but those of its domains. The query runs only on this node. Other nodes receive a CREATE TABLE
 statement and the rows.
 """
 
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
+from itertools import islice
 from typing import Any
 
 from exdbsql.commands.context import CommandSession
@@ -15,9 +16,11 @@ from exdbsql.commands.syntax.control import CreateTableAs
 from exdbsql.engine.ddl.padded_columns import stores_padding
 from exdbsql.engine.mvcc.base.row_sizes import rows_size_function
 from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.query.binder.scalars.field_domains import value_test
 from exdbsql.engine.query.codegen.function import in_numeric_context
 from exdbsql.engine.query.functions.conversions import unpadded_rows
 from exdbsql.engine.query.functions.output_forms import has_output_form, with_names_of_oids
+from exdbsql.engine.query.prepared import ResultColumn
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.large.pending_rows import PendingRows, sized_batches
 from exdbsql.engine.txn.large.spilling import spill_table
@@ -25,14 +28,17 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.rows import insert_rows
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.errors import ProgrammingError, invalid_table
+from exdbsql.schema.errors import IntegrityError, ProgrammingError, invalid_table
 from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import schema_of
 from exdbsql.schema.model.ddl_statements import CreateTable
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.domains import as_table
+from exdbsql.schema.model.table import Column, Table
+from exdbsql.schema.notices import Notice
 from exdbsql.schema.sqlstate import SYNTAX_ERROR
-from exdbsql.schema.types.collations import collate_sql
+from exdbsql.schema.threads.preemption import yielding
+from exdbsql.schema.types.collations import collate_sql, is_collation
 from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.pseudo_types import is_pseudo
 from exdbsql.schema.types.sql_types import BPCHAR, TEXT, SqlType, array_of
@@ -63,8 +69,7 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     if in_startup_schema():
         found, kept = ([_startup_type(one) for one in kinds] for kinds in (found, kept))
     stored = kept if stores_padding(session.engine) else list(map(_without_bpchar, kept))
-    types = list(map(stored_type_sql, stored))
-    types = [text + collate_sql(one.collation) for text, one in zip(types, query.statement.columns or (), strict=True)]
+    types = list(map(partial(column_type_sql, session), query.statement.columns or (), stored))
     parts = [f"{quote_name(name)} {text}" for name, text in zip(names, types, strict=True)]
     kind, ending = f"{statement.kind} " if statement.kind else "", ""
     if statement.on_commit is not None:
@@ -77,6 +82,8 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
         convert = None if kept == found else partial(_with_names, found, kept)
         collect = partial(collect_rows, query, made.table, pending, convert=convert)
         session.run_nested(transaction, query, values, collect)
+        checked = (_if_valid(session, transaction, one, pending, at) for at, one in enumerate(made.table.columns))
+        made = replace(made, table=replace(made.table, columns=tuple(checked)))
     transaction.execute_ddl(replace(made, role=session.settings.current_user))
     if pending:
         store = transaction.table(statement.name)
@@ -87,6 +94,48 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
             insert_rows(transaction, store, unpadded_rows(rows, places))
         transaction.end_statement()
     return len(pending)
+
+
+def column_for(session: CommandSession, column: ResultColumn, stored: SqlType) -> Column:
+    """A new column for one of a query, with its domain and collation. `stored` is the type of its values.
+
+    A start-up schema must give the definitions of the releases, which have no domain and no built-in collation.
+    """
+    domain, collation = column.domain, column.collation if (stored.element or stored).is_text else None
+    if in_startup_schema() or not session.engine.has_level_4():
+        domain, collation = None, None if collation and is_collation(collation) else collation
+    named = domain and (domain.element or domain)
+    if domain and named and session.dictionary.types.get(named.name) == named and domain.base.name == stored.name:
+        return Column(column.name, domain.base, domain=domain, collation=collation)
+    return Column(column.name, stored, collation=collation)
+
+
+def column_type_sql(session: CommandSession, column: ResultColumn, stored: SqlType) -> str:
+    """The type and the COLLATE clause of `column_for`."""
+    made = column_for(session, column, stored)
+    return stored_type_sql(made.domain or made.type) + collate_sql(made.collation)
+
+
+def _if_valid(session: CommandSession, transaction: Transaction, column: Column, rows: PendingRows, at: int) -> Column:
+    """The column, without a domain that some row violates. An outer join or a NOT VALID constraint can cause that.
+
+    A table checks all its domains in each UPDATE, so it could not change such a row.
+    """
+    if column.domain is None:
+        return column
+    test = value_test(transaction.dictionary, column.type, column.domain)[0]
+    assert test is not None
+    values: Iterable[Any] = (row[at] for row in yielding(rows.rows()))
+    if all(check.is_valid for check in as_table(column.domain).checks) and not column.type.is_array:
+        values = islice((one for one in values if one is None), 1)
+    try:
+        for value in values:
+            test(value, transaction)
+    except IntegrityError:
+        cause = f"because a row violates domain {column.domain}"
+        session.notice(Notice(f'WARNING: column "{column.name}" gets the type {column.type}, {cause}'))
+        return replace(column, domain=None)
+    return column
 
 
 def storable_type(session: CommandSession, kind: SqlType) -> SqlType:

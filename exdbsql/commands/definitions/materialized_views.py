@@ -5,7 +5,7 @@ from datetime import UTC
 from functools import partial
 
 from exdbsql.commands.context import CommandSession
-from exdbsql.commands.definitions.create_table_as import collect_rows, storable_type
+from exdbsql.commands.definitions.create_table_as import collect_rows, column_type_sql, storable_type
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.syntax.materialized_view_syntax import Materialize
 from exdbsql.engine.ddl.truncation import delete_each_row
@@ -35,9 +35,7 @@ from exdbsql.schema.model.printer import storage_clause
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.notices import Notice
-from exdbsql.schema.types.collations import collate_sql
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.types.type_names import stored_type_sql
 from exdbsql.schema.values import date_style
 from exdbsql.schema.versioning.overrides import in_startup_schema
 
@@ -85,7 +83,7 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
     names = [*statement.columns, *(column.name for column in columns[len(statement.columns) :])]
     types = (storable_type(session, _column_type(column)) for column in columns)
     parts = ", ".join(
-        f"{quote_name(name)} {stored_type_sql(kind)}{collate_sql(column.collation)}"
+        f"{quote_name(name)} {column_type_sql(session, column, kind)}"
         for name, kind, column in zip(names, types, columns, strict=True)
     )
     view = f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {query}"

@@ -294,7 +294,9 @@ def _column_info(column: Any) -> ColumnInfo:
     if kind is None:
         return ColumnInfo(column.name, "text")
     name = kind.represented_as.name if kind.fields is None else f"{kind.name} {kind.fields}"
-    return ColumnInfo(column.name, name, kind.length, kind.precision, kind.scale, kind, column.origin, column.collation)
+    return ColumnInfo(
+        column.name, name, kind.length, kind.precision, kind.scale, kind, column.origin, column.collation, column.domain
+    )
 
 
 @lazy_dataclass(frozen=True)

@@ -40,7 +40,9 @@ from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard
 def record_of(shape: Shape) -> record.Shape:
     """The shape of the rows of an answer. All fetches from a cursor get the same object."""
     columns = shape.columns or ()
-    return record_shape([ResultColumn(one.name, one.sql_type or TEXT, collation=one.collation) for one in columns])
+    return record_shape(
+        [ResultColumn(one.name, one.sql_type or TEXT, None, one.collation, one.domain) for one in columns]
+    )
 
 
 class _Host(Protocol):

@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.functions import variadic
+from exdbsql.engine.query.binder.scalars.value_domains import domain_of
 from exdbsql.engine.query.binder.system import catalog_functions as catalog
 from exdbsql.engine.query.binder.system.hash_partitions import satisfies_hash_partition
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, python_call, slots
@@ -50,9 +51,10 @@ def pg_typeof(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     if len(node.args) != 1:
         raise binder.context.error(node, "function pg_typeof takes one argument", sqlstate.UNDEFINED_FUNCTION)
     arg = binder.bind(node.args[0])
-    if arg.type is not None:  # The type of a variable has not been looked up.
-        note_names(relation_of((arg.type.element or arg.type).name))
-    oid = built_in_type_oid("unknown") if arg.type is None else binder.context.dictionary.oid_of.type(arg.type)
+    kind = (None if binder.context.computes_stored_values else domain_of(binder, node.args[0])) or arg.type
+    if kind is not None:  # The type of a variable has not been looked up.
+        note_names(relation_of((kind.element or kind).name))
+    oid = built_in_type_oid("unknown") if kind is None else binder.context.dictionary.oid_of.type(kind)
     result = Const(REGTYPE, False, oid)
     if differs_per_call(arg):
         return Call(REGTYPE, False, "pg_typeof", "({0}, {1})[1]", (arg, result), strict=False)

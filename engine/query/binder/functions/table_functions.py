@@ -2,9 +2,11 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
+from itertools import zip_longest
 
 from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.scalars.casts import base_type
+from exdbsql.engine.query.binder.scalars.value_domains import domain_of, field_domains_of
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan
 from exdbsql.engine.query.library import json_records, jsonb_reading
@@ -64,7 +66,7 @@ class FunctionsInFrom:
         if typed and (len(calls) > 1 or calls[0][1] or (node.with_ordinality and node.is_rows_from)):
             message = "this ROWS FROM cannot have a column definition list after its alias"
             raise self.context.error(alias, message, sqlstate.SYNTAX_ERROR, "give each function its own list")
-        functions = [self._function(call, own or typed) for call, own in calls]
+        functions = [self._with_domains(call, own or typed) for call, own in calls]
         first, name = functions[0], (alias and alias.name) or functions[0].name
         columns = [column for function in functions for column in function.columns]
         is_scalar = len(functions) == 1 and first.is_scalar
@@ -81,6 +83,15 @@ class FunctionsInFrom:
         source.fields_of = [*runs, ("", ["ordinality"] * node.with_ordinality)]
         widths = tuple(len(f.columns) for f in functions)
         return FunctionScan(rel, tuple(f.call for f in functions), widths, name, node.with_ordinality)
+
+    def _with_domains(self, node: syntax.Expression, definitions: Sequence[syntax.ColumnDefinition]) -> _Function:
+        function = self._function(node, definitions)
+        if function.is_scalar:
+            domains = [domain_of(self._binder, node)]
+        else:
+            domains = [domain for _, domain in field_domains_of(self._binder, node)]
+        pairs = zip_longest(function.columns, domains[: len(function.columns)])
+        return replace(function, columns=tuple(replace(one, domain=domain) for one, domain in pairs))
 
     def _function(self, node: syntax.Expression, definitions: Sequence[syntax.ColumnDefinition]) -> _Function:
         if isinstance(node, syntax.Call) and _is_plain(node) and node.name in _RECORDS:

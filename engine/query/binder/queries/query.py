@@ -18,6 +18,7 @@ from exdbsql.engine.query.binder.queries.order_by import OrderBinder
 from exdbsql.engine.query.binder.queries.select import SelectBinder
 from exdbsql.engine.query.binder.queries.select_list import expanded
 from exdbsql.engine.query.binder.queries.with_clause import CommonTable, CommonTables
+from exdbsql.engine.query.binder.scalars.value_domains import common_domain
 from exdbsql.engine.query.ir.expressions import Const
 from exdbsql.engine.query.ir.plan import Cut, OutputColumn, Plan, SetOperation, Sort, Values, output_columns
 from exdbsql.engine.query.semantics import operators
@@ -136,7 +137,9 @@ class QueryBinder:
             unified, target = unify_alternatives(self.context, node, [row[i] for row in rows], "VALUES")
             for row, expr in zip(rows, unified, strict=True):
                 row[i] = expr
-            columns.append(OutputColumn(f"column{i + 1}", target, any(row[i].nullable for row in rows)))
+            fields = (row.fields[i] if len(row.fields) == width else None for row in node.rows)
+            domain = common_domain(binder, fields) if self.context.dictionary.types else None
+            columns.append(OutputColumn(f"column{i + 1}", target, any(row[i].nullable for row in rows), domain=domain))
         if listed is None or not (
             all(c.type for c in columns) or literal_lists.may_be_text(self.context, listed, node)
         ):

@@ -3,16 +3,14 @@
 from collections.abc import Sequence
 
 from exdbsql.engine.query.binder.clause import ExpressionBinder
-from exdbsql.engine.query.binder.scalars import records, whole_rows
-from exdbsql.engine.query.binder.scalars.casts import declared_type
-from exdbsql.engine.query.binder.system.catalog_functions import system_type_name
+from exdbsql.engine.query.binder.scalars import records
+from exdbsql.engine.query.binder.scalars.value_domains import domains_of
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics.column_names import column_name
 from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.domain_types import Domain, base_and_domain
 
 
 def bind_targets(binder: ExpressionBinder, targets: Sequence[syntax.Target]) -> list[Output]:
@@ -28,29 +26,10 @@ def bind_targets(binder: ExpressionBinder, targets: Sequence[syntax.Target]) -> 
             if binder.context.name_log is not None and target.label is None:
                 binder.context.name_log.labels[target.start] = columns[0].name
         if binder.context.dictionary.types:
-            for column, domain in zip(columns, _domains(binder, target.value), strict=False):
+            for column, domain in zip(columns, domains_of(binder, target.value), strict=False):
                 column.domain = domain
         outputs += columns
     return outputs
-
-
-def _domains(binder: ExpressionBinder, node: syntax.Expression) -> list[Domain | None]:
-    """The domains of the columns of an item that is already bound. The list is empty for most computed values."""
-    scope, source, name = binder.scope, None, None
-    match node:
-        case syntax.Cast() if system_type_name(node.type) != "unknown":
-            return [base_and_domain(declared_type(binder.context, node.type))[1]]
-        case syntax.Star(parts=()):
-            return [one.domain() for one in scope.visible]
-        case syntax.ColumnRef(parts=(own,)):
-            return [one.domain() for level in scope.outwards() for one in level.visible if one.name == own][:1]
-        case syntax.ColumnRef(parts=(*schema, alias, own)):
-            source, name = scope.source(alias, *schema[-1:]), own
-        case syntax.Star():
-            source = whole_rows.source_of(binder, node)
-        case syntax.Field():
-            source, name = whole_rows.source_of(binder, node.operand), node.name
-    return [source.domain(at) for at, one in enumerate(source.names) if name in (None, one)] if source else []
 
 
 def expanded(binder: ExpressionBinder, node: syntax.Expression) -> list[Expr]:

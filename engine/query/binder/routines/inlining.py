@@ -9,7 +9,7 @@ from exdbsql.engine.query.ir.expressions import Call, Clock, Compare, Const, Exp
 from exdbsql.engine.query.ir.plan import rewrite, walk
 from exdbsql.engine.query.ir.volatility import called_routines, differs_per_call, needs_session
 from exdbsql.engine.query.semantics import operators
-from exdbsql.engine.query.semantics.collation_derivation import is_collatable, with_merged_collation
+from exdbsql.engine.query.semantics.collation_derivation import is_collatable, uses_collations, with_merged_collation
 from exdbsql.engine.query.semantics.routine_bodies import SqlArguments, body_statements
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.engine.query.semantics.single_evaluation import may_be_repeated
@@ -61,10 +61,12 @@ def inlined(binder: ExpressionBinder, call: RoutineCall, args: Sequence[Expr]) -
     if not (_keeps_volatility(routine, body, args) and _uses_each_safely(routine, body, args)):
         return None
     outer.requirements += context.requirements
-    texts = list(filter(is_collatable, args)) if outer.dictionary.collations else []
-    if len(texts) > 1:
+    texts = list(filter(is_collatable, args)) if uses_collations(outer.dictionary) else []
+    if len(texts) > 1 and outer.dictionary.collations:
         merged = {id(arg): with_merged_collation(arg, texts) for arg in texts}
         body = rewrite(body, lambda part: merged.get(id(part)))
+    if texts and is_collatable(body) and not outer.computes_stored_values and not outer.inlining:
+        return with_merged_collation(body, filter(may_be_repeated, texts))
     return body
 
 

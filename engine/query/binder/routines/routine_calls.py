@@ -14,7 +14,6 @@ from exdbsql.engine.query.functions.signatures import resolve
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, null
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.alternatives import array_of_elements
-from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.overloads import Match
 from exdbsql.engine.query.semantics.polymorphism import Polymorphism, polymorphism
 from exdbsql.engine.query.semantics.scope import Scope
@@ -29,7 +28,7 @@ from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.types.domain_types import base_and_domain
-from exdbsql.schema.types.pseudo_types import EVENT_TRIGGER, TRIGGER
+from exdbsql.schema.types.pseudo_types import EVENT_TRIGGER, TRIGGER, is_polymorphic
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import RECORD, SqlType, record_of
 
@@ -45,7 +44,7 @@ def function(binder: ExpressionBinder, node: syntax.Call, match: Match) -> Expr:
         raise NotSupportedError("trigger functions can only be called as triggers")
     if call.result_type == RECORD and (defined := context.defined_rows.get(node)) is not None:
         call = call._replace(result_type=defined)
-    result = base_and_domain(call.result_type)[0]
+    result, context.declared[node] = base_and_domain(call.result_type)[0], call.declared_result
     if routine.is_constructor and isinstance(result, RangeType):
         constructor = resolve(range_entries(result).functions[routine.body], [arg.type for arg in args])
         assert constructor is not None
@@ -100,15 +99,19 @@ def resolved_call(
     types = polymorphism([kind for _, kind, _ in entries], [arg.type for _, _, arg in entries])
     if types is None:
         raise context.error(node, 'arguments declared "anyelement" are not all alike', sqlstate.DATATYPE_MISMATCH)
+    elements = [value for value, kind in zip(values_of(node), found.types, strict=False) if kind.name == "anyelement"]
+    is_only_family = len(elements) == sum(is_polymorphic(kind) for _, kind, _ in entries)
+    takes_base = routine.kind == "aggregate" or context.computes_stored_values or context.is_indexed(routine)
+    domain = binder.common_domain(elements) if is_only_family and not takes_base else None
     values: list[list[Expr]] = [[] for _ in parameters]
     for at, kind, arg in entries:
         target = types.actual(kind)
         is_output = parameters[at].mode == "out"
-        values[at].append(_converted(context, node, arg, base_and_domain(target)[0] if is_output else target))
+        values[at].append(_converted(binder, node, arg, base_and_domain(target)[0] if is_output else target))
     args = [one[0] for one in values]
     if found.is_expanded:
         args[-1] = array_of_elements(binder.context, node, values[-1])
-    call = typed_call(context.dictionary, routine, types)
+    call = typed_call(context.dictionary, routine, types._replace(element=domain or types.element))
     if RECORD in call.argument_types:  # The routine is compiled for the fields of each argument.
         actual = iter([arg.known_type for arg in args])
         kinds = [next(actual) if one in parameters else RECORD for one in routine.arguments]
@@ -131,14 +134,15 @@ def typed_call(dictionary: Dictionary, routine: Routine, types: Polymorphism) ->
     return RoutineCall(routine, kinds, result, oid=oid, owner=owner)
 
 
-def _converted(context: StatementContext, node: syntax.Node, arg: Expr, declared: SqlType) -> Expr:
-    target, domain = base_and_domain(declared)
+def _converted(binder: ExpressionBinder, node: syntax.Node, arg: Expr, declared: SqlType) -> Expr:
+    context, (target, domain) = binder.context, base_and_domain(declared)
     value = operators.assigned(context, node, arg, target, "") if arg.type is None else arg
     value = operators.coerced(context, node, value, target)
     if value.known_type.name != target.name and target.is_text:
         value = retyped(value, target)
     if domain is None:
-        return value
+        is_checked = arg.type == target or context.computes_stored_values
+        return value if is_checked else binder.with_checked_fields(value)
     return domain_casts.checked(context.dictionary, domain, operators.assigned(context, node, value, target, ""))
 
 

@@ -4,12 +4,16 @@ from collections.abc import Callable
 
 from exdbsql.engine.query.ir.expressions import Call, Expr, Param
 from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan
-from exdbsql.engine.query.semantics.collation_derivation import with_collation, with_implicit_collation
+from exdbsql.engine.query.semantics.collation_derivation import (
+    with_variable_collation,
+)
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, field_referents
+from exdbsql.engine.txn.routine_host import Variable
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.composite_types import Composite
 
 _NO_COLUMN = (sqlstate.UNDEFINED_COLUMN, sqlstate.UNDEFINED_TABLE, sqlstate.FEATURE_NOT_SUPPORTED)
 
@@ -46,10 +50,9 @@ def column_or_variable(scope: Scope, node: syntax.ColumnRef | syntax.Star, bind_
         if count < len(node.parts):
             context.name_log.columns[node.start] = field_referents(variable.type)[fields.index(node.parts[-1])]
     if count == len(node.parts):
-        value = context.variable(variable)
-        if variable.collation and (count > 1 or variable.collation in context.dictionary.collations):
-            return with_implicit_collation(value, variable.collation)
-        return value if variable.collation is None else with_collation(context, value, variable.collation)
+        return _whole(context, node, variable)
+    if isinstance(variable.type, Composite):
+        context.declared[node] = variable.type.members[fields.index(node.parts[-1])].declared
     return present[node.parts[-1]]
 
 
@@ -59,8 +62,12 @@ def numbered(context: StatementContext, node: syntax.Parameter) -> Expr:
     variable = context.variables.numbered(node.number + 1)
     if variable is None:
         raise context.error(node, f"there is no parameter ${node.number + 1}", "42P02")
-    value = context.variable(variable)
-    return value if variable.collation is None else with_implicit_collation(value, variable.collation)
+    return _whole(context, node, variable)
+
+
+def _whole(context: StatementContext, node: syntax.Node, variable: Variable) -> Expr:
+    value, context.declared[node] = context.variable(variable), variable.domain or variable.type
+    return value if variable.collation is None else with_variable_collation(context, value, variable.collation)
 
 
 def transition_table(scope: Scope, node: syntax.TableRef, alias: str, rel: int) -> Plan | None:
@@ -69,7 +76,8 @@ def transition_table(scope: Scope, node: syntax.TableRef, alias: str, rel: int) 
     if len(node.parts) > 1 or node.parts[0] not in tables:
         return None
     row_type = tables[node.parts[0]]
-    columns = [OutputColumn(name, kind, True) for name, kind in row_type.attributes or ()]
+    assert isinstance(row_type, Composite)
+    columns = [OutputColumn(one.name, one.type, True, domain=one.domain) for one in row_type.members]
     scope.add_item(node, alias, rel, columns)
     rows = Param(row_type, False, list(tables).index(node.parts[0]))
     return FunctionScan(rel, (Call(row_type, False, node.parts[0], "{0}", (rows,)),), (len(columns),), alias, False)

@@ -40,6 +40,7 @@ from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_statement
+from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.pseudo_types import VOID
 from exdbsql.schema.types.sql_types import SqlType
@@ -94,6 +95,11 @@ def _body(call: RoutineCall, args: tuple[Expr, ...], outer: StatementContext) ->
     context.functions, context.aggregates = outer.functions, outer.aggregates
     context.concealed = outer.concealed
     bound = collate_statement(context, settle(context, QueryBinder(context).bind(parsed.tree, None)))
+    row = call.declared_result
+    fields = [one.domain for one in row.members] if isinstance(row, Composite) else dict(row.attributes or ()).values()
+    pairs = zip(fields, output_columns(bound), strict=False)
+    if any(isinstance(kind, Domain) and kind != column.domain for kind, column in pairs):  # The call checks it.
+        return None
     query = _as_result(bound, call.result_type, context)
     if query is None or not may_move(query):
         return None
