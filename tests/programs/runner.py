@@ -5,6 +5,7 @@ A step is one line. It is a statement for the current session, or one of these c
     \session N      continue in session N, which is on node N of a cluster
     \snapshot N     begin a REPEATABLE READ transaction on a further connection to node N
     \old QUERY      run a query in that transaction
+    \beside DDL; SQL run the DDL in a transaction on the next node, and commit it while the statement waits for it
     \move T PLACE   set the `storage` of a table, which PostgreSQL lacks
     \counters COLS  create the DISTRIBUTED table `stock` with the counters n and m; PostgreSQL gets an ordinary table
     \everywhere SQL change `stock` on each node before any exchange, and as often in PostgreSQL
@@ -16,6 +17,7 @@ Any subsequence of a program is a program. A command is skipped if it would wait
 """
 
 import re
+import time
 from collections import Counter
 
 import psycopg
@@ -183,6 +185,26 @@ class Runner:
             for session in pair:
                 session.require("ROLLBACK TO old")  # This releases the table locks, for which DDL would wait.
             self._agree(f"\\old {query}", expected, actual, earlier=self._old_outcomes.setdefault(query, expected))
+
+    def _do_beside(self, argument):
+        ddl, statement = argument.split("; ", 1)
+        others, outcomes = self._pair("beside", (self._current + 1) % 3), []
+        agrees = self._agree(ddl, *(other.run(f"BEGIN; {ddl}") for other in others))
+        if not agrees or others[0].is_aborted:
+            for other in others:
+                other.require("ROLLBACK")
+            return
+        for other, session, watcher in zip(
+            others, self._pair("main", self._current), self._pair("check", self._current), strict=True
+        ):
+            session.start(statement)
+            while not (session.has_answer() or watcher.require("SELECT 1 FROM pg_locks WHERE NOT granted")):
+                time.sleep(0.005)
+            other.require("COMMIT")
+            outcomes.append(session.finish())
+        if not self._agree(statement, *outcomes):
+            raise Diverged
+        self._compare_tables()
 
     def _do_move(self, argument):
         table, place = argument.split()

@@ -53,7 +53,18 @@ class Session:
     def run(self, step):
         """Return the outcome of the last statement. Raises psycopg.OperationalError if the connection is lost."""
         statement, *lines = step.split(DATA)
+        self.start(statement)
+        return self.finish(lines)
+
+    def start(self, statement):
         self._libpq.send_query(statement.encode())
+
+    def has_answer(self):
+        self._libpq.flush()
+        self._libpq.consume_input()
+        return not self._libpq.is_busy()
+
+    def finish(self, lines=()):
         while (result := self._next_result()) is not None:
             last = result
             if result.status == ExecStatus.COPY_IN:

@@ -119,7 +119,7 @@ def column_type_sql(session: CommandSession, column: ResultColumn, stored: SqlTy
 def _if_valid(session: CommandSession, transaction: Transaction, column: Column, rows: PendingRows, at: int) -> Column:
     """The column, without a domain that some row violates. An outer join or a NOT VALID constraint can cause that.
 
-    A table checks all its domains in each UPDATE, so it could not change such a row.
+    An UPDATE of other columns may check the domain too, so such a row could not be changed.
     """
     if column.domain is None:
         return column
