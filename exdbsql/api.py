@@ -422,7 +422,7 @@ def join_cluster(
         sequences=ReplicatedSequences(engine.sequences),
     )
     node.watch_long_work(replication.log.expects_long, engine.commit_lock.locked, engine.supervisor)
-    node.watch_storage(partial(storage_state, engine), partial(repairs_itself, engine))
+    node.watch_storage(partial(storage_state, engine), partial(repairs_itself, engine), engine.disk.noted)
     if staged is not None:
         staged.load_own_rows(engine)
     detached = bool(params.mode_mask & ModeMask.START_DETACHED)

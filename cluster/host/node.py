@@ -237,9 +237,15 @@ class ClusterNode:
         self._machine.strand.supervisor = supervisor
         self._machine.strand.expects_long, self._machine.is_locked = expects_long, is_locked
 
-    def watch_storage(self, storage_state: Callable[[], str], repairs_itself: Callable[[], bool]) -> None:
-        """Let the node's health and repair follow these functions of :class:`HostedMachine`. Each tick calls them."""
+    def watch_storage(
+        self,
+        storage_state: Callable[[], str],
+        repairs_itself: Callable[[], bool],
+        on_error: Callable[[OSError], object] = bool,
+    ) -> None:
+        """Let the node's health and repair follow these functions of :class:`HostedMachine`."""
         self._machine.storage_state, self._machine.repairs_itself = storage_state, repairs_itself
+        self._machine.on_storage_error = on_error
 
     @property
     def is_listening(self) -> bool:

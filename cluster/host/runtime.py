@@ -164,7 +164,9 @@ class Runtime:
             if is_durable:
                 config = replace(
                     config,
-                    new_spool=partial(FileSpool, marker_file.path.parent),
+                    new_spool=partial(
+                        FileSpool, marker_file.path.parent, lambda error: machine.on_storage_error(error)
+                    ),
                     backlog_bytes=BACKLOG_BYTES,
                 )
             if is_durable or machine.has_little_memory:

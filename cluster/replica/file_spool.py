@@ -4,7 +4,7 @@ import logging
 import tempfile
 import weakref
 from array import array
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from zlib import crc32
 
@@ -18,8 +18,8 @@ log = logging.getLogger("exdbsql.cluster")
 class FileSpool:
     """An :class:`~exdbsql.cluster.core.spool.IndexedSpool` in `folder`. A failure raises OperationalError (58030)."""
 
-    def __init__(self, folder: Path) -> None:
-        self._folder = folder
+    def __init__(self, folder: Path, on_error: Callable[[OSError], object] = bool) -> None:
+        self._folder, self._on_error = folder, on_error
         self._offsets, self._checksums = array("Q", [0]), array("I")
         try:
             self._file = tempfile.TemporaryFile(buffering=0, dir=folder)  # noqa: SIM115  the finalizer closes it
@@ -48,14 +48,15 @@ class FileSpool:
         except OSError as problem:
             raise self._failure(problem) from problem
         if crc32(piece) != self._checksums[number]:
-            raise self._failure("its checksum does not match")
+            raise self._failure(OSError("its checksum does not match"))
         return piece
 
     def __iter__(self) -> Iterator[bytes]:
         return map(self.__getitem__, range(len(self)))
 
-    def _failure(self, cause: object) -> OperationalError:
+    def _failure(self, cause: OSError) -> OperationalError:
         """The error is also logged, because a leader continues without its backlog."""
         message = f"cannot use a temporary file in {self._folder}: {cause}"
         log.warning("%s", message)
+        self._on_error(cause)
         return OperationalError(message, sqlstate=sqlstate.IO_ERROR)

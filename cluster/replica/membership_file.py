@@ -23,7 +23,7 @@ from exdbsql.cluster.core.ready import Marker
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError
 from exdbsql.schema.files.disk_sync import make_folder, sync_file, sync_folder
-from exdbsql.schema.files.shortages import file_sqlstate
+from exdbsql.schema.files.faults import file_sqlstate
 
 FORMAT: Final = 2
 FORMER: Final = 1

@@ -1,15 +1,26 @@
-"""The record of the damaged files of one database. Every failed checksum arrives here, whoever has met it."""
+"""The record of the storage errors of one database, which its health and its repairs follow.
+
+Each error arrives here, whoever has met it. A damaged file counts until it is replaced. Any other error counts for
+`FAILURE_S`, except a lack of space or descriptors.
+"""
 
 import logging
 import re
 from collections.abc import Callable, Iterable
+from math import inf
 from pathlib import Path
+from time import monotonic
 from typing import Final, Protocol
 from weakref import ref
 
+from exdbsql.schema.errors import Error
+from exdbsql.schema.files.faults import DAMAGE, Fault, classify, is_unreadable
 from exdbsql.schema.threads.locks import new_reentrant_lock
 
 log = logging.getLogger("exdbsql.engine")
+
+FAILURE_S: Final = 15.0
+"""Background work tries again within this time. A failure expires, because a database that is not ready gets no work."""
 
 _TABLE_FILE: Final = re.compile(r"\d+\.sst")
 
@@ -37,6 +48,8 @@ class DamagedFiles:
         self.free_discarded: Callable[[], object] = bool
         self._owner = ref(owner)
         self._reports: dict[Path, str] = {}
+        self._failed: set[Path] = set()
+        self._failing_until = -inf
         self._lock = new_reentrant_lock()
 
     @property
@@ -45,9 +58,28 @@ class DamagedFiles:
         with self._lock:
             return list(self._reports)
 
-    def report(self, path: Path, sentence: str) -> None:
-        """Note that a file is damaged."""
+    @property
+    def is_failing(self) -> bool:
+        """Whether a call has failed recently, or for a file that is still in use. A wrong checksum does not count."""
+        return bool(self._failed) or monotonic() < self._failing_until
+
+    def note(self, problem: BaseException, *, is_final: bool = False) -> None:
+        """Note an error after which no file must be replaced. A final one counts until the database is closed."""
+        if classify(problem) in (Fault.FAILED, *DAMAGE):
+            with self._lock:
+                is_new = is_final or monotonic() >= self._failing_until
+                self._failing_until = inf if is_final else max(self._failing_until, monotonic() + FAILURE_S)
+            if is_new:
+                log.error(
+                    "a storage operation has failed: %s",
+                    problem.message if isinstance(problem, Error) else str(problem),
+                )
+
+    def report(self, path: Path, sentence: str, *, is_unwritable: bool = False) -> None:
+        """Note that a file must be replaced."""
         with self._lock:
+            if is_unwritable or is_unreadable(sentence):
+                self._failed.add(path)
             if path in self._reports:
                 return
             self._reports[path] = sentence
@@ -79,6 +111,7 @@ class DamagedFiles:
             if replaced := [path for path in paths if self._reports.pop(path, None)]:
                 self._publish()
             self.awaiting_checkpoint = self.awaiting_checkpoint.intersection(self._reports)
+            self._failed.intersection_update(self._reports)
         for path in replaced:
             log.warning("the damaged file %s has been replaced", path)
 

@@ -14,7 +14,6 @@ from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from copy import copy
-from errno import ENOSPC
 from functools import cached_property, partial
 from itertools import count
 from math import inf
@@ -36,19 +35,22 @@ from exdbsql.engine.disk.saved_files import TABLE_FILE, Files, Inventory, list_f
 from exdbsql.engine.disk.scrub import FIRST_PASS_S, Scrub
 from exdbsql.engine.disk.temporary_files import TemporaryFiles
 from exdbsql.engine.disk.ticker import Ticker
-from exdbsql.schema.files.shortages import awaiting_descriptors
-from exdbsql.schema.sqlstate import INSUFFICIENT_RESOURCES, IO_ERROR
+from exdbsql.schema.files.faults import Fault, classify
+from exdbsql.schema.files.shortages import RETRY_S, awaiting_descriptors
+from exdbsql.schema.sqlstate import IO_ERROR
 from exdbsql.schema.threads.locks import new_reentrant_lock
 from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.threads.supervisor import PROCESS, Supervisor, Task
 
 T = TypeVar("T")
+E = TypeVar("E", bound=BaseException)
 
 DEFAULT_MEMORY: Final = 256 << 20
 
 QUICK_FLUSH_BYTES: Final = 2 << 20
 LONGEST_FLUSH_S: Final = 5.0
 _FLUSH_POLL_S: Final = 0.001
+_RENEWAL_WAIT_S: Final = 30.0
 
 _LAST_NUMBER: Final = 256**PREFIX_BYTES - 1
 _ROOM_TEST_BYTES: Final = 256 << 10
@@ -104,7 +106,7 @@ class Disk:
         self._dropped: deque[Usage] = deque()
         self._cursors: weakref.WeakSet[Cursor] = weakref.WeakSet()
         self._tickers = [Ticker("flushes", self._resume, supervisor), Ticker("compaction", self.free_space, supervisor)]
-        self.scrub, self._renewal = Scrub(), Renewal()
+        self.scrub, self._renewal = Scrub(self.damaged_files), Renewal()
         self.scrubbing = Task("scrub", self._scrub, supervisor)
         self._renewing = Ticker("renewal", self._renew, supervisor)
         self._removals: dict[weakref.ref[Rocks], Callable[[], object]] = {}
@@ -123,13 +125,19 @@ class Disk:
             try:
                 return self._rocks or self._open_empty()
             except DiskError as error:
-                return self.repeat(error, self._open_empty)
+                return self.repeat(self.noted(error), self._open_empty)
 
     def repeat(self, error: DiskError, work: Callable[[], T]) -> T:
-        """Raise the error of some work, unless a commit can wait for a file descriptor and do it again."""
-        if error.sqlstate != INSUFFICIENT_RESOURCES or not self._is_logged():
+        """Raise the error of some work, unless a logged commit can do it again or wait for a file descriptor."""
+        if classify(error) not in (Fault.NO_DESCRIPTOR, Fault.UNREADABLE) or not self._is_logged():
             raise error
         return awaiting_descriptors(work, self.can_stall)
+
+    def noted(self, error: E) -> E:
+        """Let the health follow an error, and return it. A database that has no files needs no working disk."""
+        if self.folder is not None or self.is_open:
+            self.damaged_files.note(error)
+        return error
 
     def can_stall(self) -> bool:
         """Whether a shortage may hold up the present commit without a limit, because other nodes take over."""
@@ -163,7 +171,8 @@ class Disk:
         self._remove.detach()
         self._remove_when_unused(self._rocks)
         self.ranges.capacity = self.memory_bytes // 8
-        self.is_open = True
+        # Before Python 3.12, a thread that computes `rocks` holds a lock of the property while it awaits `_lock`.
+        self.rocks, self.is_open = self._rocks, True
         atexit.register(self._close_at_exit)  # no thread may be inside RocksDB when the interpreter ends
         for ticker in self._tickers:
             ticker.start()
@@ -227,9 +236,24 @@ class Disk:
                 self.require_room()
             usage.unchecked_bytes = 0
         usage.size += not usage.size  # a renewal that begins during the first write must copy the space
-        size, deletions = self.rocks.write(usage.start, pairs)
+        rocks = self.rocks
+        try:
+            size, deletions = rocks.write(usage.start, pairs)
+        except DiskError:
+            if not (rocks.has_failed and self._is_logged()):
+                raise
+            size, deletions = self._await_renewal(rocks).write(usage.start, pairs)
         usage.unchecked_bytes += size
         self.count_written(number, len(pairs) - deletions, size, deletions)
+
+    def _await_renewal(self, failed: Rocks) -> Rocks:
+        """Return the database in use. After `_RENEWAL_WAIT_S`, a recovery from the log is likely to be quicker."""
+        end = monotonic() + _RENEWAL_WAIT_S
+        while (
+            self.rocks is failed and monotonic() < end and not (self.damaged_files.has_copy_failed or self.is_closing)
+        ):
+            sleep(RETRY_S)
+        return self.rocks
 
     def count_written(self, number: int, keys: int, size: int, deletions: int) -> None:
         """Count the values, bytes and deletions that a key space receives."""
@@ -272,19 +296,22 @@ class Disk:
         """Raise DiskError unless `more_bytes` can be written to table files, beside the reserve."""
         if self.is_open:
             self.require_writable()
+        self.require_space(more_bytes)
+
+    def require_space(self, more_bytes: int = 0) -> None:
+        """Measure the free space, and raise DiskError unless `more_bytes` fit beside the reserve."""
         self.reserve.expire()
         self.reserve.require(more_bytes)
 
     def keep_reserve(self, more_bytes: int) -> None:
         """Call this before a temporary file grows. It must not take the room that logged commits need."""
         if not self._is_logged():
-            self.reserve.expire()
-            self.reserve.require(more_bytes)
+            self.require_space(more_bytes)
 
     def _resume(self) -> bool:
         """This has a ticker of its own, because a compaction can wait for the flush."""
         if (rocks := self._rocks) is not None:
-            if (failure := rocks.buffers.failure) is not None and failure.errno == ENOSPC:
+            if (failure := rocks.buffers.failure) is not None and classify(failure) is Fault.NO_SPACE:
                 self.reserve.lend("flush", self.unflushed_bytes())
             else:
                 self.reserve.take_back("flush")
@@ -379,7 +406,11 @@ class Disk:
             folder = Path(tempfile.mkdtemp(prefix="", dir=self._files.parent))
         except OSError as problem:
             raise disk_error(problem) from None
-        self._remove_when_unused(rocks := Rocks(folder, self.memory_bytes // 2))
+        try:
+            self._remove_when_unused(rocks := Rocks(folder, self.memory_bytes // 2))
+        except DiskError:
+            shutil.rmtree(folder, ignore_errors=True)
+            raise
         rocks.patience_s = lambda: 0.0
         return rocks
 

@@ -4,7 +4,7 @@ from typing import TypeGuard
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.files.shortages import file_sqlstate
+from exdbsql.schema.files.faults import DAMAGE, classify, file_sqlstate
 
 
 class DiskError(OperationalError):
@@ -16,8 +16,8 @@ class DiskError(OperationalError):
 
 
 def is_damage(problem: BaseException) -> TypeGuard[DiskError]:
-    """Whether an exception reports a damaged or missing table file."""
-    return isinstance(problem, DiskError) and problem.sqlstate == sqlstate.DATA_CORRUPTED
+    """Whether an exception reports a damaged, unreadable or missing table file."""
+    return isinstance(problem, DiskError) and classify(problem) in DAMAGE
 
 
 def disk_error(problem: Exception, subject: str = "") -> Exception:
@@ -27,7 +27,7 @@ def disk_error(problem: Exception, subject: str = "") -> Exception:
     text, state = str(problem), file_sqlstate(problem)
     if state == sqlstate.DISK_FULL:
         return DiskError(f"could not write table files: {text}", sqlstate=sqlstate.DISK_FULL, hint="Free disk space.")
-    if text.startswith("Corruption") or "No such file" in text:
+    if state == sqlstate.DATA_CORRUPTED or isinstance(problem, FileNotFoundError):
         return damaged(text, subject)
     return DiskError(f"could not access table files: {text}", sqlstate=state)
 

@@ -10,6 +10,8 @@ from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.range_cache import Batch
 from exdbsql.engine.disk.readable import Gap, around_gaps, readable
 from exdbsql.engine.disk.rocks import Cursor
+from exdbsql.schema.files.bad_sectors import Retries
+from exdbsql.schema.files.faults import is_unreadable
 from exdbsql.schema.threads.locks import new_lock
 
 if TYPE_CHECKING:
@@ -136,18 +138,26 @@ class KeySpace:
             start = batch[0][-1] + b"\0"
             yield batch
 
-    def readable_batches(self, lost: list[tuple[bytes, bytes | None]]) -> Iterator[Batch]:
+    def readable_batches(
+        self, lost: list[tuple[bytes, bytes | None]], retries: Retries | None = None
+    ) -> Iterator[Batch]:
         """Like `batches`, but skip what is damaged. Every value is the current one.
 
         `lost` receives the start and stop of each range in which keys may be missing. Some keys of such a range may
-        still be yielded. A frozen handle cannot find those, and its ranges can be wider.
+        still be yielded. A frozen handle cannot find those, and its ranges can be wider. A caller that discards those
+        ranges passes `retries`.
         """
         frozen, start, stop = self._frozen, self._prefix, self._end
-        for found in around_gaps(frozen, start, stop) if frozen else readable(self.disk.rocks, start, stop):
-            if isinstance(found, Gap):
-                lost.append((found.start[PREFIX_BYTES:], found.stop[PREFIX_BYTES:] if found.stop < stop else None))
-            else:
+        read_from = partial(around_gaps, frozen) if frozen else partial(readable, self.disk.rocks)
+        rest = read_from(start, stop)
+        while found := next(rest, None):
+            if not isinstance(found, Gap):
+                start = found[0][-1] + b"\0"
                 yield [key[PREFIX_BYTES:] for key in found[0]], found[1]
+            elif retries is not None and is_unreadable(found.cause) and retries.wait(found.cause):
+                rest = read_from(start, stop)
+            else:
+                lost.append((found.start[PREFIX_BYTES:], found.stop[PREFIX_BYTES:] if found.stop < stop else None))
 
     def write(self, pairs: Iterable[tuple[bytes, bytes | None]]) -> None:
         """Store values in the given order. None deletes a key. Readers may see a part of the writes."""

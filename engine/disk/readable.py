@@ -13,7 +13,7 @@ from exdbsql.engine.disk.damage import table_file_in
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.range_cache import Batch
 from exdbsql.engine.disk.rocks import Cursor, Rocks
-from exdbsql.schema.sqlstate import DATA_CORRUPTED
+from exdbsql.schema.files.faults import DAMAGE, classify
 
 _BATCH_KEYS: Final = 512
 _EXTRA_BYTES: Final = 16
@@ -108,6 +108,6 @@ def _attempt(cursor: Cursor, start: bytes, stop: bytes, count: int, reverse: boo
 
 
 def _cause(error: DiskError) -> str:
-    if error.sqlstate != DATA_CORRUPTED:
+    if classify(error) not in DAMAGE:
         raise error
     return error.message

@@ -22,7 +22,7 @@ class RecordFile:
             with tempfile.TemporaryFile(dir=disk.temporary_folder()) as file:
                 self._descriptor = os.dup(file.fileno())
         except OSError as problem:
-            raise disk_error(problem) from None
+            raise self._disk.noted(disk_error(problem)) from None
         weakref.finalize(self, os.close, self._descriptor)
         self._offsets, self._usage = array("q", [0]), disk.temporary_files.add()
 
@@ -41,7 +41,7 @@ class RecordFile:
                 written = write_at(self._descriptor, rest, offset)
                 rest, offset = rest[written:], offset + written
         except OSError as problem:
-            raise disk_error(problem) from None
+            raise self._disk.noted(disk_error(problem)) from None
         self._usage.grow(offset - self._offsets[-1])
         self._offsets.append(offset)
         return len(self) - 1
@@ -52,7 +52,7 @@ class RecordFile:
         try:
             data = read_at(self._descriptor, stop - start, start)
         except OSError as problem:
-            raise disk_error(problem) from None
+            raise self._disk.noted(disk_error(problem)) from None
         if crc32(record := data[4:]).to_bytes(4) != data[:4]:
-            raise DiskError("a temporary file is damaged", sqlstate=DATA_CORRUPTED)
+            raise self._disk.noted(DiskError("a temporary file is damaged", sqlstate=DATA_CORRUPTED))
         return record

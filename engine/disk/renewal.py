@@ -4,6 +4,7 @@
 2. Compaction ends once it has met the damage, because RocksDB would repeat it forever. Writes continue.
 3. When every key space is readable, all are copied beside the writes. The binding cannot remove a single file, and
    a compaction reads even the blocks of a deleted range.
+4. A database that refuses writes after a failed write or sync is copied too. It is never asked to try again.
 """
 
 import logging
@@ -89,7 +90,7 @@ class Renewal:
     def step(self, disk: "Disk") -> bool:
         """Do a little work, and return whether there is more."""
         try:
-            disk.rocks.report_background_damage()
+            disk.rocks.report_background_errors(disk.reserve.is_nearly_full)
             if self._steps is None and self._is_due(disk):
                 self._steps = self._renew(disk, disk.rocks)
                 disk.damaged_files.has_copy_failed = False
@@ -130,11 +131,12 @@ class Renewal:
                 suspects += [(max(start, first), min(stop, end)) for start, stop in disk.filled_ranges()]
         if not (yield from self._read(disk, suspects, len)):
             return
-        disk.require_room(min(disk.file_bytes(), disk.written_bytes()))
+        require_room = disk.require_space if source.has_failed else disk.require_room
+        require_room(min(disk.file_bytes(), disk.written_bytes()))
         copy = _Copy(target := disk.open_successor())
 
         def add(keys: list[bytes]) -> None:
-            disk.require_room()
+            require_room()
             copy.add(source, keys)
 
         try:

@@ -23,7 +23,7 @@ from time import monotonic
 from typing import TYPE_CHECKING, Final, Protocol
 
 from exdbsql.engine.disk.errors import DiskError
-from exdbsql.schema.files.shortages import file_sqlstate
+from exdbsql.schema.files.faults import file_sqlstate
 from exdbsql.schema.sqlstate import DISK_FULL
 from exdbsql.schema.threads.locks import new_reentrant_lock
 

@@ -24,8 +24,8 @@ from exdbsql.engine.disk.errors import DiskError, disk_error, is_damage
 from exdbsql.engine.disk.manifest import Listed, write_manifest, write_sequences
 from exdbsql.engine.disk.saved_files import TABLE_FILE, link_file, restore_files
 from exdbsql.engine.disk.write_buffers import WriteBuffers
-from exdbsql.schema.files.shortages import file_sqlstate
-from exdbsql.schema.sqlstate import DATA_CORRUPTED, DISK_FULL
+from exdbsql.schema.files.faults import DAMAGE, Fault, classify
+from exdbsql.schema.sqlstate import IO_ERROR
 from exdbsql.schema.threads.locks import new_lock, new_reentrant_lock
 
 if HAS_ROCKSDB:
@@ -64,6 +64,8 @@ avoid_flush_during_shutdown=true
 """These leave all waits for a flush to :mod:`.write_buffers`. The binding can read one of them only from a file."""
 _LISTED_FILE: Final = re.compile(r"^ (\d+):\d+\[(\d+) \.\. (\d+)\]", re.MULTILINE)
 """A file's number and its range of sequence numbers, which the binding does not list."""
+_BACKGROUND_ERROR: Final = re.compile(r"background (?:compaction|flush) error: (.*?),? ?Accumulated .* counts: (\d+)\n")
+_STALL: Final = "Write stall"
 _DELAY_S: Final = 0.002
 LONGEST_DELAY_S: Final = 60.0
 """Applies only after a failed flush or compaction, when the delay may never end."""
@@ -184,6 +186,8 @@ class Rocks:
     """An open RocksDB database without a log of its own. Thread-safe."""
 
     is_running = False
+    has_failed = False
+    """RocksDB refuses all writes, as after a failed sync of its manifest. Only a renewal or a recovery helps."""
     after_write: "Callable[[Callable[[Rocks], object]], None] | None" = None
     """Receives a function that repeats the write on another database."""
     patience_s: Callable[[], float] = staticmethod(lambda: LONGEST_DELAY_S)
@@ -200,7 +204,7 @@ class Rocks:
     ) -> None:
         forks.register(self)
         self.folder, self.damaged = folder, damaged
-        self._background_errors = 0
+        self._counted_errors = self._reported_errors = 0
         options = _options(memory_bytes, _call(_base_options, folder))
         if keeps_files_open:
             options.set_max_open_files(-1)
@@ -248,12 +252,14 @@ class Rocks:
                 return [(*file[:4], sequences[file.name]) for file in reversed(files)]
 
     def error(self, problem: Exception, key: bytes = b"") -> Exception:
-        """Return the error to raise for a failure of RocksDB, and report damage. `key` is what was being read."""
+        """Return the error to raise for a failure of RocksDB, and report it. `key` is what was being read."""
         if (damaged := self.damaged) is None:
             return disk_error(problem)
         error = disk_error(problem, damaged.subject_of(key))
-        if isinstance(error, DiskError) and error.sqlstate == DATA_CORRUPTED:
+        if is_damage(error):
             damaged.report(self.folder / table_file_in(error.message), error.message)
+        elif self.is_running:
+            damaged.note(error)
         return error
 
     def damaged_paths(self) -> list[Path]:
@@ -261,17 +267,35 @@ class Rocks:
         paths = [] if self.damaged is None else self.damaged.paths
         return [path for path in paths if self.folder in (path, path.parent)]
 
-    def report_background_damage(self) -> None:
-        """Report the damage that a compaction has met, and end compaction. RocksDB states the cause only in its own log."""
-        if (errors := self.figure("background-errors")) != self._background_errors:
-            for line in _call((self.folder / "LOG").read_text, "utf-8", "replace").splitlines():
-                if cause := line.partition("background compaction error: ")[2]:
-                    self.error(Exception(cause.partition(", Accumulated")[0]))
-                if line.endswith(f"error counts: {errors}"):  # the counter rises before the line is written
-                    self._background_errors = errors
-            if self.damaged_paths():  # This also lifts the limits on files that await a compaction.
-                _call(self._database.set_options, {"disable_auto_compactions": "true"})
-                self._background_errors = errors
+    def report_background_errors(self, may_lack_space: bool) -> None:
+        """Report the errors of flushes and compactions, and end compaction after damage.
+
+        RocksDB states their causes only in its own log, which a failing or full disk can lose.
+        """
+        try:
+            self._database.write(rocksdict.WriteBatch(True), self._writing)
+        except Exception as problem:  # noqa: BLE001  # as in `Cursor.read`
+            if _STALL not in str(problem):
+                self._refusal(problem)
+        # The counter rises before the line is written, so a line is missed only at the next call.
+        overdue, self._counted_errors = self._counted_errors, self.figure("background-errors")
+        if self.has_failed or self._counted_errors <= self._reported_errors:
+            return
+        try:
+            lines = (self.folder / "LOG").read_text("utf-8", "replace")
+        except OSError as problem:
+            raise self.error(problem) from None
+        for cause, number in _BACKGROUND_ERROR.findall(lines):
+            if int(number) > self._reported_errors:
+                self._reported_errors = int(number)
+                self.error(Exception(cause))
+        if overdue > self._reported_errors:
+            self._reported_errors = overdue
+            if not may_lack_space:
+                self.error(self.buffers.failure or OSError(f"a flush or a compaction in {self.folder} has failed"))
+        if self.damaged_paths():  # This also lifts the limits on files that await a compaction.
+            with suppress(Exception):  # the option applies even if RocksDB cannot write its file
+                self._database.set_options({"disable_auto_compactions": "true"})
 
     def write(self, prefix: bytes, pairs: list[tuple[bytes, bytes | None]]) -> tuple[int, int]:
         """Store or delete keys under a prefix. Return the bytes written and the number of deletions."""
@@ -322,9 +346,9 @@ class Rocks:
                 self._database.write(batch, self._writing)
         except Exception as problem:  # noqa: BLE001  # as in `Cursor.read`
             # If its manifest did not fit, RocksDB refuses writes until it finds free space again.
-            awaits_space = file_sqlstate(problem) == DISK_FULL and self.patience_s() == inf
-            if "Write stall" not in str(problem) and not awaits_space:
-                raise self.error(problem) from None
+            awaits_space = classify(problem) is Fault.NO_SPACE and self.patience_s() == inf
+            if _STALL not in str(problem) and not awaits_space:
+                raise self._refusal(problem) from None
             self._delayed_since = self._delayed_since or monotonic()
             if monotonic() > self._delayed_since + self.patience_s() and self.figure("background-errors"):
                 raise disk_error(OSError("their compaction has failed; the disk may be full")) from None
@@ -332,6 +356,17 @@ class Rocks:
             return False
         self._delayed_since = 0.0
         return True
+
+    def _refusal(self, problem: Exception) -> Exception:
+        """Return the error for a refused write. A write touches no file, so RocksDB repeats an earlier error."""
+        if classify(problem) not in (Fault.FAILED, *DAMAGE) or not self.is_running:
+            return disk_error(problem)
+        error = DiskError(f"could not write table files: {problem}", sqlstate=IO_ERROR)
+        self.has_failed = True
+        self.buffers.stop(str(problem))
+        if (damaged := self.damaged) is not None:
+            damaged.report(self.folder, error.message, is_unwritable=True)
+        return error
 
     def ingest(self, paths: list[Path]) -> bool:
         """Move results of `file_writer` into the database. Return False if that fails, or if a copy lacks them now."""
@@ -342,7 +377,8 @@ class Rocks:
             with self._saving:
                 self.flush()
                 _call(self._database.ingest_external_file, list(map(str, paths)), options)
-        except DiskError:
+        except DiskError as error:
+            self.error(error)
             return False
         return self.after_write is None
 

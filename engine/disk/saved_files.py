@@ -7,11 +7,14 @@ earlier state. The inventory therefore has the size of every file, and the check
 import os
 import shutil
 import zlib
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from exdbsql.engine.disk.errors import damaged
+from exdbsql.schema.files.faults import DAMAGE, classify
+from exdbsql.schema.files.uncached_reads import open_uncached
 
 Files = Sequence[tuple[str, int, int]]
 """The name, size and checksum of each file."""
@@ -53,8 +56,21 @@ def check_file(file: Path, size: int, checksum: int = 0) -> None:
         raise damaged(f"{file} is missing")
     if (found := file.stat().st_size) != size:
         raise damaged(f"{file} has {found} bytes instead of {size}")
-    if _checksum(file) != checksum:
-        raise damaged(f"{file} has a wrong checksum")
+    if file.suffix != TABLE_FILE:
+        with reading(file), open_uncached(file) as opened:
+            if zlib.crc32(opened.read()) != checksum:
+                raise damaged(f"{file} has a wrong checksum")
+
+
+@contextmanager
+def reading(file: Path) -> Iterator[None]:
+    """Raise DiskError if the block meets a bad sector of a file."""
+    try:
+        yield
+    except OSError as problem:
+        if classify(problem, is_read=True) in DAMAGE:
+            raise damaged(f"{file} cannot be read: {problem.strerror}") from None
+        raise
 
 
 def link_file(source: Path, target: Path, is_reader: bool) -> bool:

@@ -3,21 +3,25 @@
 The first pass over a table file reads its blocks through RocksDB, without the block cache. It also notes a checksum of
 the whole file, which is all that later passes compute.
 
-Reads do not bypass the operating system's cache.
+Files are read from the device. RocksDB reads through the page cache, so the first pass also compares the two.
 """
 
 import zlib
 from collections.abc import Callable, Generator, Iterable, Iterator
+from functools import partial
+from io import FileIO
 from pathlib import Path
 from time import thread_time
-from typing import Final
+from typing import IO, Final, NamedTuple
 
+from exdbsql.engine.disk.damage import DamagedFiles
 from exdbsql.engine.disk.errors import damaged
 from exdbsql.engine.disk.key_space import BATCH_KEYS
 from exdbsql.engine.disk.rocks import BEYOND_KEYS, Rocks, file_cursor
-from exdbsql.engine.disk.saved_files import check_file
+from exdbsql.engine.disk.saved_files import check_file, reading
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.sqlstate import DATA_CORRUPTED
+from exdbsql.schema.files.faults import DAMAGE, classify
+from exdbsql.schema.files.uncached_reads import open_uncached
 
 FIRST_PASS_S: Final = 10.0
 REST_S: Final = 20.0
@@ -28,8 +32,14 @@ STEP_BYTES: Final = 256 << 10
 
 Steps = Generator[int, None, None]
 """Each step yields the bytes that it has read. Damage raises XX001."""
-Check = tuple[Steps, Callable[[str], object]]
-"""The verification of a file, and the function that reports its damage."""
+
+
+class Check(NamedTuple):
+    """The verification of a file. An error counts only if the file `is_needed` afterwards."""
+
+    path: Path
+    steps: Steps
+    is_needed: Callable[[], bool]
 
 
 class Scrub:
@@ -39,7 +49,8 @@ class Scrub:
         stored: a weak reference to the method that returns the checks of the checkpoint and the log.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, damaged_files: DamagedFiles) -> None:
+        self._damaged = damaged_files
         self.stored: Callable[[], Callable[[], Iterable[Check]] | None] = lambda: None
         self._pass: Steps | None = None
         self._bytes = 0
@@ -61,40 +72,52 @@ class Scrub:
             self._pass.close()
 
     def _verify_all(self, rocks: Rocks | None) -> Steps:
-        for checks in (self.stored() or tuple)(), () if rocks is None else self._current(rocks):
-            for steps, report in checks:
-                try:
-                    yield from steps
-                except OperationalError as error:
-                    if error.sqlstate == DATA_CORRUPTED:
-                        report(error.message)
-                except OSError:  # such as a lack of file descriptors; the next pass tries again
-                    continue
+        for check in (self.stored() or tuple)():
+            if (yield from self._finds_damage(check)):
+                self._damaged.replace_by_checkpoint([check.path])
+        for check in () if rocks is None else self._current(rocks):
+            yield from self._finds_damage(check)
         self._checksums = {path: checksum for path, checksum in self._checksums.items() if path.exists()}
 
+    def _finds_damage(self, check: Check) -> Generator[int, None, bool]:
+        try:
+            yield from check.steps
+        except (OperationalError, OSError) as problem:
+            if not check.is_needed():
+                return False
+            if isinstance(problem, OperationalError) and classify(problem) in DAMAGE:
+                self._damaged.report(check.path, problem.message)
+                return True
+            self._damaged.note(problem)
+        return False
+
     def _current(self, rocks: Rocks) -> Iterator[Check]:
+        def is_current(name: str) -> bool:
+            return rocks.damaged is not None and any(one.name == name for one in rocks.files())
+
         for file in rocks.files():
-
-            def report(message: str, name: str = file.name) -> None:
-                if (files := rocks.damaged) is not None and any(one.name == name for one in rocks.files()):
-                    files.report(rocks.folder / name, message)
-
             if rocks.damaged is not None and (path := rocks.folder / file.name) not in rocks.damaged.paths:
-                yield self.table_file(path, file.size, rocks.folder), report
+                yield Check(path, self.table_file(path, file.size, rocks.folder), partial(is_current, file.name))
 
     def table_file(self, path: Path, size: int, scratch: Path) -> Steps:
         """Verify a table file. `scratch` is a folder on the same file system."""
         check_file(path, size)
-        checksum = 0
-        with path.open("rb") as file:
-            while data := file.read(STEP_BYTES):
-                checksum = zlib.crc32(data, checksum)
-                yield len(data)
+        checksum = yield from _checksum(path, open_uncached)
         if path not in self._checksums:
             with file_cursor(path, size, scratch) as cursor:
                 start = b""
                 while keys := cursor.read(start, BEYOND_KEYS, False, BATCH_KEYS, 0)[0]:
                     start = keys[-1] + b"\0"
                     yield 0
-        if self._checksums.setdefault(path, checksum) != checksum:
+            self._checksums[path] = yield from _checksum(path, FileIO)
+        if self._checksums[path] != checksum:
             raise damaged(f"{path} has changed since it was written")
+
+
+def _checksum(path: Path, open_file: Callable[[Path], IO[bytes]]) -> Generator[int, None, int]:
+    checksum = 0
+    with reading(path), open_file(path) as file:
+        while data := file.read(STEP_BYTES):
+            checksum = zlib.crc32(data, checksum)
+            yield len(data)
+    return checksum

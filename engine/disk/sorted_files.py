@@ -2,6 +2,7 @@
 
 import os
 import secrets
+import sys
 import weakref
 from collections.abc import Sequence
 from contextlib import suppress
@@ -14,6 +15,7 @@ from exdbsql.engine.disk.garbage import Usage
 from exdbsql.engine.disk.key_space import KeySpace, prefix_of
 from exdbsql.engine.disk.rocks import file_writer
 from exdbsql.schema.files.disk_sync import sync_data
+from exdbsql.schema.files.faults import Fault, classify
 
 _FILE_BYTES: Final = 512 << 20
 """The index and the filter of a file are in memory until it is finished. Many files would make RocksDB delay writes."""
@@ -48,7 +50,7 @@ class SortedFiles:
                     writer[prefix + key] = value
                 size += len(key) + len(value or b"")
         except Exception as problem:  # noqa: BLE001  # the binding has no classes of errors
-            raise disk_error(problem) from None
+            raise self._disk.noted(disk_error(problem)) from None
         self._written.setdefault(space, Usage(prefix, prefix)).add(len(pairs) - deletions, size, deletions)
         self._unsynced += size
         if writer.file_size() >= _FILE_BYTES:
@@ -58,9 +60,15 @@ class SortedFiles:
             self._sync()
 
     def _sync(self) -> None:
+        """A failure is final, because the sync in `finish` could succeed without the data."""
         self._unsynced = 0
-        with suppress(OSError), self._paths[-1].open("rb") as file:  # `finish` reports a failure
-            sync_data(file.fileno())
+        try:
+            if sys.platform != "win32":  # There, only RocksDB's own handle can sync the file.
+                with self._paths[-1].open("rb") as file:
+                    sync_data(file.fileno())
+        except OSError as problem:
+            if classify(problem) is not Fault.NO_DESCRIPTOR:
+                raise self._disk.noted(disk_error(problem)) from None
 
     def finish(self) -> None:
         """Complete the last file."""
@@ -70,7 +78,7 @@ class SortedFiles:
             try:
                 writer.finish()
             except Exception as problem:  # noqa: BLE001  # as in `add`
-                raise disk_error(problem) from None
+                raise self._disk.noted(disk_error(problem)) from None
 
     def ingest(self) -> bool:
         """Make the changes. After False, the caller must write them instead. Frozen handles do not see them."""

@@ -32,7 +32,7 @@ class WriteBuffers:
         self.failure: OSError | None = None
         self._database, self._folder = database, folder
         self._errors = 0
-        self._is_stopped, self._awaits_compactions = False, True
+        self._why_stopped, self._awaits_compactions = "", True
         self._cause: OSError | None = None
 
     def _figure(self, name: str) -> int:
@@ -67,7 +67,7 @@ class WriteBuffers:
 
     def wait_below(self, count: int) -> None:
         """Wait until fewer buffers await a flush, or until flushes fail."""
-        while self.waiting() >= count and self.failure is None and not self._is_stopped:
+        while self.waiting() >= count and self.failure is None and not self._why_stopped:
             sleep(_POLL_S)
 
     def begin_flush(self) -> None:
@@ -82,8 +82,8 @@ class WriteBuffers:
         errors = self._figure("background-errors")
         self.begin_flush()
         while self.waiting():
-            if self._is_stopped:
-                raise disk_error(OSError("the database is closed"))
+            if self._why_stopped:
+                raise disk_error(OSError(self._why_stopped))
             if (failure := self.failure) and self._figure("background-errors") > errors and self._is_neglected():
                 raise disk_error(failure)
             sleep(_POLL_S)
@@ -94,6 +94,6 @@ class WriteBuffers:
             with suppress(Exception):  # the next write reports it
                 self._database.flush(False)
 
-    def stop(self) -> None:
+    def stop(self, why: str = "the database is closed") -> None:
         """End all waits."""
-        self._is_stopped = True
+        self._why_stopped = why

@@ -25,11 +25,13 @@ from exdbsql.engine.durability.disk_schedule import DiskSchedule
 from exdbsql.engine.durability.replay_cost import ReplayCost
 from exdbsql.engine.durability.space_schedule import SpaceSchedule
 from exdbsql.engine.durability.stored_checks import stored_checks
+from exdbsql.engine.log.io_errors import io_error
 from exdbsql.engine.log.wal import NODE_FORMAT, CheckpointFile, LogReader, WriteAheadLog
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.placement.sizes import resident_bytes
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.schema.files.faults import Fault, classify
 from exdbsql.schema.files.shortages import SHORTAGES
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
 from exdbsql.schema.threads.locks import new_lock
@@ -99,6 +101,7 @@ class Checkpoints:
         self.is_under_way = self._is_beginning = False
         self._log, self._database, self._content, self._saves_disk = log, database, content, saves_disk
         log.may_pad = lambda: database.has_level_4() and not database.disk.reserve.is_nearly_full
+        log.on_error = database.disk.damaged_files.note
         self._rest: tuple[CheckpointFile, Generator[bytes, None, None]] | None = None
         self._writing = new_lock()
         self._written_for = self._quiet_calls = 0
@@ -206,7 +209,8 @@ class Checkpoints:
             return ()
         try:
             return stored_checks(self._database.disk, self._log)
-        except OSError:
+        except OSError as problem:
+            self._database.disk.damaged_files.note(problem)
             return ()
         finally:
             self._writing.release()
@@ -263,7 +267,7 @@ class Checkpoints:
                 self._start(make)
                 if self._is_beginning and resident_bytes([*self._database.tables_by_id.values()]) < _FEW_RESIDENT:
                     self._write(BRIEF)
-            except Error as error:
+            except (Error, OSError) as error:
                 self._give_up(error)
             except BaseException:  # an interrupt: perhaps it lacks its head
                 self._abandon()
@@ -297,7 +301,7 @@ class Checkpoints:
             )
             if thread_time() > began + _BRIEF_S:
                 self._resume_at = monotonic() + min(monotonic() - began_at, _LONGEST_PAUSE_S)
-        except Error as error:
+        except (Error, OSError) as error:
             self._give_up(error)
         except BaseException:  # an interrupt: what it hit is not known
             self._abandon()
@@ -328,6 +332,8 @@ class Checkpoints:
                 self._start(make)
                 while self._rest is not None:
                     self._write(1 << 40, waits=True)
+            except OSError as problem:
+                raise io_error(self._log.folder, problem) from problem
             finally:
                 self._abandon()
 
@@ -375,7 +381,8 @@ class Checkpoints:
         self._space.failures = 0
         self._space.end()
 
-    def _give_up(self, error: Error) -> None:
+    def _give_up(self, problem: Error | OSError) -> None:
+        error = problem if isinstance(problem, Error) else io_error(self._log.folder, problem)
         self._failure = OperationalError(error.message, sqlstate=error.sqlstate)  # A traceback would keep the snapshot.
         self._last_failed = self._last_begun
         self._abandon()
@@ -384,7 +391,14 @@ class Checkpoints:
         if error.sqlstate in SHORTAGES:
             self._space.retry()
             self._ticker.start()
-        if error.sqlstate not in SHORTAGES or self._space.failures == 1:
+        disk = self._database.disk
+        if classify(error) is Fault.FAILED and disk.failure is None and not self._log.has_failed:
+            unfinished = self._log.folder / "*.checkpoint.new"
+            disk.damaged_files.report(
+                unfinished, f"no checkpoint could be written: {error.message}", is_unwritable=True
+            )
+            disk.damaged_files.replace_by_checkpoint([unfinished])
+        elif error.sqlstate not in SHORTAGES or self._space.failures == 1:
             log.warning("no checkpoint could be written, so the log keeps growing: %s", error)
 
     def _abandon(self) -> None:

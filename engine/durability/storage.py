@@ -19,6 +19,7 @@ from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.durability.schema_check import schema_mismatch
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.durability.table_files import capture, close_disk, open_disk
+from exdbsql.engine.log.io_errors import io_error
 from exdbsql.engine.log.redo import Redo, read
 from exdbsql.engine.log.wal import WriteAheadLog
 from exdbsql.engine.placement.settings import StorageSettings
@@ -106,9 +107,11 @@ class Storage:
                 storage._found(schema or new_dictionary(), seed)
             else:
                 storage._restore(schema)
-        except BaseException:
+        except BaseException as problem:
             close_disk(storage.engine)
             storage._log.close_files()
+            if isinstance(problem, OSError):
+                raise io_error(Path(problem.filename or folder), problem) from problem
             raise
         storage._checkpoints.start_thread()
         return storage

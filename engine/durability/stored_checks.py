@@ -3,9 +3,9 @@
 The running database has all their contents, so a new checkpoint replaces any of them that is damaged.
 """
 
+import os
 from collections.abc import Iterator
 from contextlib import suppress
-from functools import partial
 from pathlib import Path
 
 from exdbsql.engine.disk.disk import Disk
@@ -23,12 +23,10 @@ _RECORDS_BYTES = STEP_BYTES // 8
 
 def stored_checks(disk: Disk, log: WriteAheadLog) -> Iterator[Check]:
     """Return the checks of the newest checkpoint and the log. No checkpoint may begin or finish during the call."""
-    checkpoints, damaged = log.counters.checkpoints, disk.damaged_files
+    checkpoints = log.counters.checkpoints
 
-    def report(path: Path, message: str) -> None:
-        if log.counters.checkpoints == checkpoints and log.folder.exists() and not log.is_failing:
-            damaged.report(path, message)
-            damaged.replace_by_checkpoint([path])
+    def is_needed() -> bool:
+        return log.counters.checkpoints == checkpoints and os.path.exists(log.folder) and not log.is_failing
 
     found = [(file[0], _records(*file)) for file in log.stored_files()]
     if log.table_files is not None and disk.is_open:
@@ -38,7 +36,7 @@ def stored_checks(disk: Disk, log: WriteAheadLog) -> Iterator[Check]:
                 found.append((folder / name, _small_file(folder / name, size, checksum)))
             elif not _is_same(folder / name, disk.files / name):
                 found.append((folder / name, disk.scrub.table_file(folder / name, size, disk.files.parent)))
-    return ((steps, partial(report, path)) for path, steps in found)
+    return (Check(path, steps, is_needed) for path, steps in found)
 
 
 def _records(path: Path, format_version: int, size: int) -> Steps:

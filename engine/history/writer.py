@@ -5,6 +5,7 @@ import shutil
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
+from errno import ENOSPC
 from itertools import chain
 from time import monotonic
 from typing import Final, NamedTuple, Protocol
@@ -60,6 +61,7 @@ class Writer:
         self.queued = self.written = self._queued_bytes = self._written_bytes = 0
         self.failed_at, self.segment_bytes = 0.0, SEGMENT_BYTES
         self._database, self._files = database, files
+        self.noted = database.disk.noted
         self._queue: deque[Item] = deque()
         self._failed_runs: set[str] = set()
 
@@ -125,7 +127,7 @@ class Writer:
             elif not self.has_failed(run):
                 self._write(batch)
         except BaseException as problem:
-            self.fail(run, problem)
+            self.fail(run, self.noted(problem))
             if not isinstance(problem, Exception):
                 raise
         finally:
@@ -149,6 +151,6 @@ class Writer:
             if (unchecked := unchecked + len(frame)) > SEGMENT_BYTES:
                 self._database.disk.reserve.expire()
                 if self.room() < 2 * unchecked:
-                    raise OSError("the disk is nearly full")
+                    raise OSError(ENOSPC, "the disk is nearly full")
                 unchecked = 0
             yield frame

@@ -2,13 +2,23 @@
 
 import zlib
 from collections.abc import Generator, Iterator
-from mmap import ACCESS_READ, mmap
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import IO, Final, NamedTuple
 
 from exdbsql.engine.log.padding import unpadded_size
-from exdbsql.engine.log.records import FRAME, HEADER, MARK, PREFIX_BYTES, end_of_damage, read_records, record_at
+from exdbsql.engine.log.records import (
+    FRAME,
+    HEADER,
+    MARK,
+    PREFIX_BYTES,
+    bytes_at,
+    end_of_damage,
+    read_records,
+    record_at,
+)
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files.bad_sectors import BadSectors
+from exdbsql.schema.files.uncached_reads import open_uncached
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
 _CANDIDATES: Final = 1 << 22
@@ -29,7 +39,7 @@ class Stretch(NamedTuple):
 def verify_file(path: Path, format_version: int, size: int, step_bytes: int) -> Generator[int, None, None]:
     """Check the first `size` bytes of a file in steps, each of which yields its bytes. Damage raises XX001."""
     done = end = 0
-    for record, end in read_records(path, format_version):
+    for record, end in read_records(path, format_version, open_uncached):
         if record is None or end >= size:
             break
         if end - done >= step_bytes:
@@ -44,7 +54,7 @@ def stretches(path: Path, *, is_last_segment: bool = False) -> Iterator[Stretch]
     size = unpadded_size(path) if is_last_segment else path.stat().st_size
     if size <= (start := HEADER.size):
         return
-    with path.open("rb") as file, mmap(file.fileno(), 0, access=ACCESS_READ) as data:
+    with (sectors := BadSectors()).open(path) as data:
         while start < size:
             if (record := record_at(data, start)) is not None:
                 found = Stretch(start, start + PREFIX_BYTES + len(record), record)
@@ -53,19 +63,21 @@ def stretches(path: Path, *, is_last_segment: bool = False) -> Iterator[Stretch]
                 record = _corrected(data, start, end)
                 if record is None and end > size:
                     record = _corrected(data, start, end := size)
+                if sectors.cause(path, start, end):  # a correction would be a coincidence
+                    record = None
                 found = Stretch(start, end, record, record is not None)
             yield found
             start = found.end
 
 
-def _corrected(file: mmap, start: int, end: int) -> bytes | None:
+def _corrected(file: IO[bytes], start: int, end: int) -> bytes | None:
     """Undo one changed bit, or one changed byte of a short record.
 
     The CRC is linear, so its difference is the CRC of the change alone. Running it backwards finds the place.
     """
     if not PREFIX_BYTES < end - start <= _CANDIDATES // 8:
         return None
-    framed = bytearray(file[start:end])
+    framed = bytearray(bytes_at(file, start, end - start))
     data = framed[: FRAME.size] + framed[PREFIX_BYTES:]
     difference = zlib.crc32(data) ^ int.from_bytes(framed[FRAME.size : PREFIX_BYTES])
     if difference.to_bytes(4).count(0) < 3:  # otherwise the checksum itself has changed

@@ -11,6 +11,8 @@ import os
 from pathlib import Path
 from typing import Final
 
+from exdbsql.schema.files.bad_sectors import BadSectors
+
 BYTE: Final = b"\xc1"
 STEP_BYTES: Final = 64 << 10
 
@@ -22,6 +24,6 @@ def padding_after(end: int, record_bytes: int) -> bytes:
 
 def unpadded_size(path: Path) -> int:
     """Where the padding of a file begins. The last bytes of a record can look like padding too."""
-    with path.open("rb") as file:
+    with BadSectors().open(path) as file:
         start = file.seek(max(0, file.seek(0, os.SEEK_END) - STEP_BYTES))
         return start + len(file.read().rstrip(BYTE))

@@ -2,12 +2,12 @@
 
 import contextlib
 import os
+import re
 import zlib
-from collections.abc import Iterator
-from mmap import ACCESS_READ, mmap
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from struct import Struct
-from typing import Final
+from typing import IO, Final
 
 from exdbsql.engine.log.io_errors import io_error
 from exdbsql.engine.log.padding import unpadded_size
@@ -23,6 +23,9 @@ _CHECKSUM: Final = Struct(">I")
 MARK: Final = b"\xd7rec"
 PREFIX_BYTES: Final = FRAME.size + _CHECKSUM.size
 MAX_RECORD: Final = 2**32 - 1
+_SEARCH_BYTES: Final = 64 << 10
+
+Opener = Callable[[Path], IO[bytes]]
 
 
 def framed(record: bytes, synced: int = 0) -> bytes:
@@ -41,17 +44,17 @@ def framed(record: bytes, synced: int = 0) -> bytes:
     return frame + _CHECKSUM.pack(zlib.crc32(record, zlib.crc32(frame))) + record
 
 
-def format_of(path: Path) -> int:
+def format_of(path: Path, open_file: Opener) -> int:
     """The format in a file's header, or 0."""
-    with contextlib.suppress(OSError), path.open("rb") as file:
+    with contextlib.suppress(FileNotFoundError), open_file(path) as file:
         return int.from_bytes(file.read(HEADER.size)[len(MAGIC) :])
     return 0
 
 
-def read_records(path: Path, wanted: int) -> Iterator[tuple[bytes | None, int]]:
+def read_records(path: Path, wanted: int, open_file: Opener) -> Iterator[tuple[bytes | None, int]]:
     """Yield the records of a file with their ends. Damage gives None and its start, twice if it may hide several."""
     try:
-        with path.open("rb") as file:
+        with open_file(path) as file:
             head = file.read(HEADER.size)
             written = head.rstrip(b"\0")  # the length of a file can reach the disk before its data
             is_torn = HEADER.pack(MAGIC, wanted)[:-1].startswith(written) and not file.read(1)
@@ -74,8 +77,7 @@ def read_records(path: Path, wanted: int) -> Iterator[tuple[bytes | None, int]]:
                 record = file.read(length) if 0 <= length <= size - place - PREFIX_BYTES else b""
                 if len(record) != length or not _is_whole(frame, record):
                     yield None, place
-                    with mmap(file.fileno(), 0, access=ACCESS_READ) as data:
-                        following = end_of_damage(data, place, unpadded_size(path))
+                    following = end_of_damage(file, place, unpadded_size(path))
                     if following != place + PREFIX_BYTES + length:
                         yield None, place
                     place = file.seek(following)
@@ -83,30 +85,33 @@ def read_records(path: Path, wanted: int) -> Iterator[tuple[bytes | None, int]]:
                 place += PREFIX_BYTES + length
                 yield record, place
     except OSError as problem:
-        raise io_error(path, problem) from problem
+        raise io_error(path, problem, is_read=True) from problem
 
 
-def record_at(data: mmap, start: int) -> bytes | None:
+def bytes_at(file: IO[bytes], start: int, count: int) -> bytes:
+    """Read at most `count` bytes."""
+    file.seek(start)
+    return file.read(count)
+
+
+def record_at(file: IO[bytes], start: int) -> bytes | None:
     """The intact record whose frame begins at `start`, or None."""
-    frame, behind = data[start : start + PREFIX_BYTES], start + PREFIX_BYTES
-    if 0 <= (length := _length_of(frame)) <= len(data) - behind and _is_whole(frame, data[behind : behind + length]):
-        return data[behind : behind + length]
-    return None
+    length = _length_of(frame := bytes_at(file, start, PREFIX_BYTES))
+    fits = 0 <= length <= os.fstat(file.fileno()).st_size - start - PREFIX_BYTES
+    return record if fits and _is_whole(frame, record := file.read(length)) else None
 
 
-def end_of_damage(data: mmap, start: int, unpadded: int) -> int:
+def end_of_damage(file: IO[bytes], start: int, unpadded: int) -> int:
     """The stated length counts if it is plausible, because a value in the record may look like another record."""
-    end = start + PREFIX_BYTES + _length_of(MARK + data[start + len(MARK) : start + PREFIX_BYTES])
-    if (
-        end == len(data)
-        or unpadded <= end < min(unpadded + PREFIX_BYTES, len(data))
-        or data[end : end + len(MARK)] == MARK
-    ):
+    size = file.seek(0, os.SEEK_END)
+    end = start + PREFIX_BYTES + _length_of(MARK + bytes_at(file, start, PREFIX_BYTES)[len(MARK) :])
+    if end == size or unpadded <= end < min(unpadded + PREFIX_BYTES, size) or bytes_at(file, end, len(MARK)) == MARK:
         return end
-    while (start := data.find(MARK, start + 1)) >= 0:
-        if record_at(data, start) is not None:
-            return start
-    return len(data)
+    for offset in range(start + 1, size, _SEARCH_BYTES):
+        for mark in re.finditer(MARK, bytes_at(file, offset, _SEARCH_BYTES + len(MARK) - 1)):
+            if record_at(file, offset + mark.start()) is not None:
+                return offset + mark.start()
+    return size
 
 
 def _length_of(frame: bytes) -> int:
@@ -118,20 +123,17 @@ def _is_whole(frame: bytes, record: bytes | memoryview) -> bool:
     return _CHECKSUM.pack(zlib.crc32(record, zlib.crc32(frame[: FRAME.size]))) == frame[FRAME.size :]
 
 
-def was_completed(path: Path, place: int) -> bool:
+def was_completed(path: Path, place: int, open_file: Opener) -> bool:
     """Whether a running database has written a whole record at `place` since a reader found none there."""
-    with path.open("rb") as file:
-        file.seek(place)
-        length = _length_of(frame := file.read(PREFIX_BYTES))
-        return 0 <= length <= path.stat().st_size - place and _is_whole(frame, file.read(length))
+    with open_file(path) as file:
+        return record_at(file, place) is not None
 
 
-def was_synced(path: Path, place: int) -> bool:
+def was_synced(path: Path, place: int, open_file: Opener) -> bool:
     """Whether what began at `place` of a segment had been synced, according to the intact records after it."""
-    with path.open("rb") as file:
-        file.seek(place)
-        rest = file.read()
-    if was_completed(path, place):  # after `rest` is read, because a writer can overtake a reader within the padding
+    with open_file(path) as file:
+        rest = bytes_at(file, place, -1)
+    if was_completed(path, place, open_file):  # only now, because a writer can overtake a reader within the padding
         return False
     found = rest.find(MARK, 1)
     while found >= 0:

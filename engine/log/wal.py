@@ -17,7 +17,7 @@ Rules:
    Systems", 1984).
 2. A checksum covers each record's bytes and length. A torn write can only follow the last sync in the last segment, and
    is truncated on open. Damage elsewhere is corruption and prevents opening. To distinguish them, each record stores
-   how much of its segment was already synced.
+   how much of its segment was already synced. An unreadable sector is never a torn write, because it can hide anything.
 3. A failed write leaves no trace, and the database continues. After a failed sync, the system may have dropped data
    that it still serves from its cache (Rebello et al., "Can Applications Recover from fsync Failures?", 2020). The log
    then truncates the unsynced part and rejects writes until it is reopened. It also rejects writes if its file was
@@ -25,6 +25,7 @@ Rules:
 4. A checkpoint becomes valid when it is renamed, after it is complete and synced. Only then are older files deleted. An
    unfinished checkpoint is deleted if the log needs its space. Its table files are valid and deleted with it.
 5. A killed process leaves data and file names that were never synced. Recovery syncs both before it relies on them.
+   It first drops the cached pages of the last segment, because an earlier sync of them may have failed.
 6. The last segment may end in padding, which later records overwrite. Padding anywhere else falls under rule 2. Recovery
    cuts off all that follows the last record and syncs, so no part of a discarded write can follow a new record.
 
@@ -47,7 +48,7 @@ from exdbsql.engine.disk.reserve import BALLAST
 from exdbsql.engine.log import lock_file
 from exdbsql.engine.log.counters import LogCounters
 from exdbsql.engine.log.io_errors import io_error
-from exdbsql.engine.log.padding import padding_after, unpadded_size
+from exdbsql.engine.log.padding import STEP_BYTES, padding_after, unpadded_size
 from exdbsql.engine.log.records import (
     HEADER,
     MAGIC,
@@ -60,9 +61,11 @@ from exdbsql.engine.log.records import (
 )
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files.bad_sectors import BadSectors, Retries
 from exdbsql.schema.files.disk_sync import make_folder, open_folder, sync_data, sync_file, sync_folder
+from exdbsql.schema.files.faults import Fault, classify
 from exdbsql.schema.files.file_offsets import write_at
-from exdbsql.schema.files.shortages import file_sqlstate
+from exdbsql.schema.files.uncached_reads import drop_cached
 from exdbsql.schema.threads.locks import new_lock
 
 log = logging.getLogger("exdbsql.engine")
@@ -103,6 +106,7 @@ class WriteAheadLog:
         may_pad: tells whether the segment may be preallocated now.
         table_files: the folder and the inventory of that checkpoint, or None. Its first record must have been read.
         on_gap: if set, a damaged record is read as `GAP`, and this function gets its file and a description.
+        on_error: see :meth:`exdbsql.engine.disk.damage.DamagedFiles.note`.
     """
 
     def __init__(self, folder: Path, format_version: int = FORMAT, *, is_restoring: bool = False) -> None:
@@ -124,6 +128,9 @@ class WriteAheadLog:
         self.may_pad: Callable[[], bool] = bool
         self.table_files: tuple[Path, bytes] | None = None
         self.on_gap: Callable[[Path, str], None] | None = None
+        self.on_error: Callable[..., None] = lambda problem, is_final=False: None
+        retries = Retries()
+        self._sectors = BadSectors(lambda cause: self.on_gap is not None and retries.wait(cause))
         self._number = self._number_read = 0
         if not is_restoring:
             refuse_unfinished_restore(folder)
@@ -131,7 +138,7 @@ class WriteAheadLog:
         self._synced = 0
         self._file = -1
         self._length = self._padded_length = 0
-        self._has_remains = False
+        self._has_remains = self._has_gap = False
         self._syncing = new_lock()
         self._failure: OperationalError | None = None
         self._refused_until = 0.0
@@ -189,9 +196,9 @@ class WriteAheadLog:
         self._number = self._number_read = self._number_read or numbers[-1]
         path = self._path(self._number, _CHECKPOINT)
         self.checkpoint_size = path.stat().st_size
-        found = format_of(path)
+        found = self._format_of(path)
         is_inventory = found == _WITH_TABLE_FILES.get(self.format_version)
-        for record, end in read_records(path, found if is_inventory else self.format_version):
+        for record, end in read_records(path, found if is_inventory else self.format_version, self._sectors.open):
             if record is None:
                 yield self._gap(path, end, is_needed=is_inventory)
             elif is_inventory:
@@ -207,10 +214,14 @@ class WriteAheadLog:
             path, end = self._path(number, _SEGMENT), HEADER.size
             if not path.exists():
                 raise self._damaged(path, "log segment is missing")
-            for record, end in read_records(path, self.format_version):
+            self._format_of(path)
+            for record, end in read_records(path, self.format_version, self._sectors.open):
                 if record is not None:
                     yield record
-                elif number < newest or (self.on_gap and end and (number, end) < synced) or was_synced(path, end):
+                elif (
+                    number < newest or (self.on_gap and end and (number, end) < synced) or not self._is_torn(path, end)
+                ):
+                    self._has_gap = True
                     yield self._gap(path, end)
                 else:
                     self._on_tail(path, end)
@@ -219,6 +230,15 @@ class WriteAheadLog:
             reached = f"byte {synced[1]} of {self._path(synced[0], _SEGMENT).name}"
             self._on_lost_end(path, f"the readable log ends at byte {end}, but it was synced up to {reached}")
         return newest
+
+    def _format_of(self, path: Path) -> int:
+        found = format_of(path, self._sectors.open)
+        if cause := self._sectors.cause(path, 0, HEADER.size):
+            raise self._damaged(path, cause)
+        return found
+
+    def _is_torn(self, path: Path, place: int) -> bool:
+        return not (was_synced(path, place, self._sectors.open) or self._sectors.cause(path, place))
 
     def stored_files(self) -> list[tuple[Path, int, int]]:
         """The path, format and size of the checkpoint and the segments. No checkpoint may begin or finish meanwhile."""
@@ -232,7 +252,7 @@ class WriteAheadLog:
         ]
 
     def _gap(self, path: Path, place: int, *, is_needed: bool = False) -> bytes:
-        error = self._damaged(path, f"the record at byte {place} is corrupt")
+        error = self._damaged(path, self._sectors.cause(path, place) or f"the record at byte {place} is corrupt")
         if self.on_gap is None or is_needed or not place:
             raise error
         self.on_gap(path, error.message)
@@ -264,9 +284,15 @@ class WriteAheadLog:
         Raises:
             OperationalError: XX001, a segment is missing or damaged; 58030.
         """
+        numbers = self._numbers(_SEGMENT)
+        drop_cached(self._path(max(numbers, default=0), _SEGMENT))
         newest = yield from self._read_segments()
         self._continue(newest)
         try:
+            if self._has_gap and any(self._sectors.cause(self._path(number, _SEGMENT)) for number in numbers):
+                # A sector can become readable again. Later records must still follow a gap, and lie in another page.
+                self._length += STEP_BYTES
+                self._truncate(self._length)
             _sync_file(self._file)  # rule 5
             sync_folder(self.folder)
             self.forget_before(self._number_read)
@@ -325,7 +351,7 @@ class WriteAheadLog:
             self._has_remains = True
             self._take_back(length)
             if isinstance(problem, OSError):
-                is_full, checkpoint = file_sqlstate(problem) == states.DISK_FULL, self._checkpoint
+                is_full, checkpoint = classify(problem) is Fault.NO_SPACE, self._checkpoint
                 may_retry = is_full and attempts > 1  # another program may take the room first
                 if may_retry and (self.make_room(len(data), can_wait) or (checkpoint and checkpoint.abandon())):
                     return self.append(record, can_wait, attempts - 1)
@@ -335,13 +361,19 @@ class WriteAheadLog:
                     hint = f"Nothing was committed. {hint}, and run the transaction again."
                 else:
                     hint = f"{hint} on this node. If the node has stopped, start it again."
-                raise io_error(self._path(self._number, _SEGMENT), problem, hint) from problem
+                self.on_error(error := io_error(self._path(self._number, _SEGMENT), problem, hint))
+                raise error from problem
             raise
 
     @property
     def segment(self) -> int:
         """The number of the segment that receives records. A checkpoint starts the next one."""
         return self._number
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether the log rejects all writes until it is reopened."""
+        return self._failure is not None
 
     @property
     def is_failing(self) -> bool:
@@ -371,6 +403,7 @@ class WriteAheadLog:
             sqlstate=states.IO_ERROR,
             hint=way,
         )
+        self.on_error(self._failure, is_final=True)
         raise self._failure
 
     def _write(self, data: bytes, place: int) -> None:
@@ -438,6 +471,7 @@ class WriteAheadLog:
             sqlstate=states.IO_ERROR,
             hint="Close the database and open it again to recover from the data on disk.",
         )
+        self.on_error(self._failure, is_final=True)
         return self._failure
 
     def stop(self, failure: OperationalError) -> None:
@@ -562,7 +596,7 @@ class LogReader(WriteAheadLog):
         self._done = 0
         self.warnings: list[str] = []
         self.checkpoint_path = self._newest_checkpoint()
-        if format_of(self.checkpoint_path) in (NODE_FORMAT, _WITH_TABLE_FILES[NODE_FORMAT]):
+        if format_of(self.checkpoint_path, self._sectors.open) in (NODE_FORMAT, _WITH_TABLE_FILES[NODE_FORMAT]):
             self.format_version = NODE_FORMAT
 
     @property
@@ -601,7 +635,7 @@ class LogReader(WriteAheadLog):
         raise self._damaged(path, what)
 
     def _on_tail(self, path: Path, length: int) -> None:
-        if not length or (unpadded_size(path) > length and not was_completed(path, length)):
+        if not length or (unpadded_size(path) > length and not was_completed(path, length, self._sectors.open)):
             self.warnings.append(f"{path}: the last write, at byte {length}, is incomplete; recovery would discard it")
 
     def _newest_checkpoint(self) -> Path:
@@ -638,7 +672,7 @@ class CheckpointFile:
             try:
                 written = self._file.write(rest)
             except OSError as problem:
-                if file_sqlstate(problem) != states.DISK_FULL or not self._make_room():
+                if classify(problem) is not Fault.NO_SPACE or not self._make_room():
                     raise
             else:
                 rest = rest[written:]

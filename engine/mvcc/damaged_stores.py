@@ -14,6 +14,7 @@ from exdbsql.engine.mvcc.dots.version_vectors import KeyDots
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.files.bad_sectors import Retries
 
 _Ranges = list[tuple[bytes, bytes | None]]
 
@@ -76,24 +77,24 @@ class ReadableCopy:
         has_lost_dots: whether a row or tombstone is missing, or has a new dot.
     """
 
-    def __init__(self, table: StoredTable, origin: int) -> None:
+    def __init__(self, table: StoredTable, origin: int, retries: Retries) -> None:
         store = disk_store(table)
         self.staged, self.has_lost_dots = SpilledWrites(store.disk, table), False
         self._store, self._origin, self._counter = store, origin, 0
         self._dots = DotSpace(store.disk.new_space())
         lost: _Ranges = []
-        for _, datas in store._contents.rows.readable_batches(lost):
+        for _, datas in store._contents.rows.readable_batches(lost, retries):
             self.staged.load(dict(map(store._contents.layouts.decode, datas)))
         if (old := space_of_dots(table.distributed)) is not None:
-            for batch in self._readable_dots(old, lost):
+            for batch in self._readable_dots(old, lost, retries):
                 self._dots.assign([key for key, _ in batch], [dot for _, dot in batch])
             self.has_lost_dots = len(self._dots) - self._counter < len(old)
 
-    def _readable_dots(self, old: DotSpace, lost_rows: _Ranges) -> Iterator[KeyDots]:
+    def _readable_dots(self, old: DotSpace, lost_rows: _Ranges, retries: Retries) -> Iterator[KeyDots]:
         lost_dots: _Ranges = []
         if len(self.staged) == self._store.count():
             lost_rows = []
-        for batch in old.readable_logs(lost_dots):
+        for batch in old.readable_logs(lost_dots, retries):
             yield [(key, dot) for key, dot in batch if not self._may_be_lost(key, lost_rows)]
         for keys in map(list, self.staged.batches()) if lost_dots else ():
             known = zip(keys, self._dots.get_many(keys), strict=True)

@@ -27,7 +27,7 @@ def why_not_ready(cluster: ClusterStatus | None, *, is_closed: bool, has_disk_fa
     if is_closed:
         return "stopped"
     if cluster is None:
-        return ""
+        return sickness
     if cluster.state != "ready":
         return _BY_STATE.get(cluster.state, cluster.state)
     if not cluster.quorum.has_quorum:

@@ -33,7 +33,7 @@ from exdbsql.monitoring.status_types import (
     TableStatus,
     TaskStatus,
 )
-from exdbsql.replication.storage_health import storage_state
+from exdbsql.replication.storage_health import has_failing_storage, storage_state
 from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.access import SUPERUSER, Access, ObjectKey
 from exdbsql.schema.threads.supervisor import PROCESS
@@ -98,6 +98,8 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
         node = database.replication.node
         cluster, role = cluster_status(node), "detached" if node.is_detached else node.status().role
         health, wants_clients = node.health(), node.wants_clients()
+    if wants_clients and has_failing_storage(database.engine):
+        health, wants_clients = storage_state(database.engine), False
     states = Counter(session.state for session in database.sessions())
     has_disk_failure = database.storage is not None and database.storage.is_failing
     reason = why_not_ready(

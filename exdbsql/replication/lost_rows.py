@@ -14,6 +14,7 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.received_tables import replace_rows
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import MAX_RANGES, Knowledge
+from exdbsql.schema.files.bad_sectors import Retries
 from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.model.table import REPLICATED
 
@@ -26,15 +27,15 @@ def node_local_stores(engine: Engine) -> list[StoredTable]:
 def rewrite_damaged(engine: Engine, *, reads_all: bool = False) -> dict[int, str]:
     """Move the node-local tables out of damaged files, without logging. Describe the losses by table ID."""
     engine.exchange.complete_installation()
-    losses = {}
+    losses, retries = {}, Retries(lambda: engine.disk.is_closing)
     for store in node_local_stores(engine):
-        if uses_damaged_file(store, reads_all=reads_all) and (loss := _rewrite(engine, store)):
+        if uses_damaged_file(store, reads_all=reads_all) and (loss := _rewrite(engine, store, retries)):
             losses[store.definition.id] = f"table {without_prefixes(store.name)} has lost {loss}"
     return losses
 
 
-def _rewrite(engine: Engine, store: StoredTable) -> str:
-    before, copy = store.count(), ReadableCopy(store, origin_of(engine.node_id, secrets.randbits(32)))
+def _rewrite(engine: Engine, store: StoredTable, retries: Retries) -> str:
+    before, copy = store.count(), ReadableCopy(store, origin_of(engine.node_id, secrets.randbits(32)), retries)
     replace_rows(engine, store, copy.staged)
     copy.install_dots()
     if copy.has_lost_dots:

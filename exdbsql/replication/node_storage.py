@@ -35,6 +35,7 @@ from exdbsql.engine.durability.image import ALL, OWN
 from exdbsql.engine.durability.schema_check import schema_mismatch
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.durability.table_files import capture, close_disk, open_disk
+from exdbsql.engine.log.io_errors import io_error
 from exdbsql.engine.log.redo import Redo
 from exdbsql.engine.log.wal import NODE_FORMAT, CheckpointFile, LogReader, WriteAheadLog, is_left
 from exdbsql.engine.mvcc.base.empty_stack import with_room
@@ -156,9 +157,11 @@ class NodeStorage:
             if begins:
                 self.engine.disk.drop_unclaimed()
                 self._checkpoints.write_whole(self._without_log)
-        except BaseException:
+        except BaseException as problem:
             close_disk(self.engine)
             self._log.close_files()
+            if isinstance(problem, OSError):
+                raise io_error(Path(problem.filename or folder), problem) from problem
             raise
 
     def _open_disk(self) -> None:

@@ -6,7 +6,14 @@ from exdbsql.engine.database import Database as Engine
 
 def storage_state(engine: Engine) -> str:
     """Return HEALTHY, FULL or DAMAGED."""
-    return DAMAGED if engine.disk.damage or engine.unreadable else FULL if engine.disk.shortage else HEALTHY
+    if engine.disk.damage or engine.unreadable or has_failing_storage(engine):
+        return DAMAGED
+    return FULL if engine.disk.shortage else HEALTHY
+
+
+def has_failing_storage(engine: Engine) -> bool:
+    """Whether file operations fail, or the database has stopped. It is then not ready, even as the only node."""
+    return engine.disk.damaged_files.is_failing or engine.failure is not None
 
 
 def repairs_itself(engine: Engine) -> bool:

@@ -24,6 +24,7 @@ from exdbsql.engine.mvcc.dots.counter_ranges import LAST_COUNTER, CounterRanges,
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, with_lineages
 from exdbsql.engine.mvcc.dots.dot_storage import DotStorage
 from exdbsql.schema.distribution.dot_set import Dot, Lineage
+from exdbsql.schema.files.bad_sectors import Retries
 from exdbsql.schema.types.codec import pack, unpack
 from exdbsql.schema.types.key_encoding import encode_key
 
@@ -139,9 +140,11 @@ class DotSpace(Mapping[Key, Dot], DotStorage):
         space = self.space.pinned() if ranges else self.space
         return ((one[0], _block(*batch)) for one in ranges for batch in space.batches(*_bounds(*one)))
 
-    def readable_logs(self, lost: list[tuple[bytes, bytes | None]]) -> Iterator[list[tuple[Key, Dot]]]:
+    def readable_logs(
+        self, lost: list[tuple[bytes, bytes | None]], retries: Retries
+    ) -> Iterator[list[tuple[Key, Dot]]]:
         """Yield batches of the keys and dots that damage has spared. See `KeySpace.readable_batches`."""
-        for dots, keys in self.space.readable_batches(lost):
+        for dots, keys in self.space.readable_batches(lost, retries):
             yield [(_key(key), _dot(dot)) for dot, key in zip(dots, keys, strict=True) if dot < b"\1"]
 
     def count_between(self, low: Mapping[int, int], high: Mapping[int, int]) -> int:

@@ -40,7 +40,7 @@ class RangeKeeper:
         ask: Callable[[bytes], object],
     ) -> None:
         self._engine, self._node, self._require_quorum, self._ask = engine, node, require_quorum, ask
-        disk = None if folder is None else RangeFile(folder)
+        disk = None if folder is None else RangeFile(folder, engine.disk.noted)
         self._own = OwnRanges(engine, disk, lambda: node.status().cluster, self.wake, is_site=node.params.hub_only)
         self._asking, self._renewal = new_lock(), Task("ranges", self._renew, engine.supervisor)
         self._is_closed = False

@@ -5,11 +5,13 @@ Programs that copy files cannot preserve these, so a node recognises a copy of i
 """
 
 import logging
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 from zlib import crc32
 
 from exdbsql.engine.log.io_errors import io_error
+from exdbsql.schema.files.bad_sectors import BadSectors
 from exdbsql.schema.files.disk_sync import sync_file, sync_folder
 from exdbsql.schema.types import codec
 
@@ -22,14 +24,15 @@ _CHECKSUM_BYTES: Final = 4
 class RangeFile:
     """The :class:`~exdbsql.replication.ranges.own_ranges.RangeDisk` in a data directory."""
 
-    def __init__(self, folder: Path) -> None:
-        self._path = folder / NAME
+    def __init__(self, folder: Path, noted: Callable[[Exception], Exception] = lambda error: error) -> None:
+        self._path, self._noted = folder / NAME, noted
         self._anchor = self._path.with_suffix(".anchor")
 
     def read(self) -> tuple[list[Any], bool]:
         """The content, and whether it was copied. A damaged file counts as empty, which only skips values."""
         try:
-            data, identity = self._path.read_bytes(), self._identity()
+            with BadSectors().open(self._path) as file:
+                data, identity = file.read(), self._identity()
         except FileNotFoundError:
             return [], False
         except OSError as problem:
@@ -56,7 +59,7 @@ class RangeFile:
             temporary.replace(self._path)
             sync_folder(self._path.parent)
         except OSError as problem:
-            raise io_error(self._path, problem) from problem
+            raise self._noted(io_error(self._path, problem)) from problem
 
     def _identity(self) -> str:
         if not self._anchor.exists():

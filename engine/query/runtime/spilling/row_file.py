@@ -18,7 +18,7 @@ from zlib import crc32
 from exdbsql.engine.query.runtime.spilling.work_area import WorkArea
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.files.shortages import file_sqlstate
+from exdbsql.schema.files.faults import file_sqlstate
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.values.record import Record
 
@@ -34,7 +34,7 @@ class RowFile(Sequence[Any]):
         try:
             self._file = TemporaryFile(buffering=0, dir=area.folder)  # noqa: SIM115  # closed by the finalizer
         except OSError as problem:
-            raise _error(problem) from None
+            raise area.noted(_error(problem)) from None
         finalize(self, self._file.close)
         self._area, self._usage = area, area.track_file()
         self._offsets, self._first_rows, self._checksums = array("Q", [0]), array("Q", [0]), array("I")
@@ -73,7 +73,7 @@ class RowFile(Sequence[Any]):
             while rest:
                 rest = rest[self._file.write(rest) :]
         except OSError as problem:
-            raise _error(problem) from None
+            raise self._area.noted(_error(problem)) from None
         self._usage.grow(len(data))
         self._offsets.append(self._offsets[-1] + len(data))
         self._first_rows.append(len(self) + len(rows))
@@ -97,9 +97,11 @@ class RowFile(Sequence[Any]):
                 self._file.seek(self._offsets[number])
                 data = self._file.read(self._offsets[number + 1] - self._offsets[number])
             except OSError as problem:
-                raise _error(problem) from None
+                raise self._area.noted(_error(problem)) from None
             if crc32(data) != self._checksums[number]:
-                raise OperationalError("a temporary file of the query is damaged", sqlstate=sqlstate.DATA_CORRUPTED)
+                raise self._area.noted(
+                    OperationalError("a temporary file of the query is damaged", sqlstate=sqlstate.DATA_CORRUPTED)
+                )
             self._last_read = number, pickle.loads(data)
         return self._last_read[1]
 

@@ -45,6 +45,7 @@ class WorkArea(NamedTuple):
     folder: Path | None
     track_file: Callable[[], FileUsage]
     keep_reserve: Callable[[int], None] | None = None
+    noted: Callable[[Exception], Exception] = lambda error: error
 
     def chunks(self, rows: Iterable[Any]) -> Iterator[Chunk]:
         """Read and measure rows in chunks that are small beside the area. Each chunk is a yield point."""
@@ -87,6 +88,7 @@ def work_area_in(database: EngineState, session: SessionValues) -> WorkArea:
         database.disk.temporary_folder(),
         partial(database.disk.temporary_files.add, session.path.database),
         database.disk.keep_reserve,
+        database.disk.noted,
     )
 
 
