@@ -92,7 +92,7 @@ class Decoder:
     def _table(self, table_id: int) -> Constraints | None:
         if table_id not in self._tables:
             table = self._source.dictionary.table_by_id(table_id)
-            self._tables[table_id] = table and self._followed(table, self._source.dictionary)
+            self._tables[table_id] = None if table is None else self._followed(table, self._source.dictionary)
         return self._tables[table_id]
 
     def _table_in(self, table: Table, dictionary: Dictionary) -> Constraints | None:
