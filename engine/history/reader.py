@@ -48,7 +48,7 @@ class Reader:
             except FileNotFoundError:
                 raise HistoryGapError from None
             except OSError as problem:
-                raise io_error(segment.path, problem) from problem
+                raise self._history.writer.noted(io_error(segment.path, problem, is_read=True)) from problem
 
     def first_gap(self) -> int | None:
         """Return the position after which `read` would meet a gap, or None. This reads no file."""

@@ -10,8 +10,8 @@
 
 import os
 import shutil
-from collections.abc import Callable, Iterable
-from contextlib import ExitStack, suppress
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from itertools import islice
 from pathlib import Path
 from tempfile import mkdtemp
@@ -22,7 +22,9 @@ from exdbsql.engine.history.weights import NO_WEIGHTS, Weights
 from exdbsql.engine.log import lock_file
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import Error
+from exdbsql.schema.files.bad_sectors import BadSectors, Retries
 from exdbsql.schema.files.disk_sync import make_folder, sync_file, sync_folder
+from exdbsql.schema.files.faults import Fault, classify
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.codec import pack, unpack
 
@@ -101,16 +103,20 @@ class SegmentFiles:
         self.copies: tuple[Segment, ...] = ()
 
     def open(self, folder: Path) -> None:
-        """Read a durable database's segments. One that cannot be read is deleted with all before it."""
+        """Read a durable database's segments. A damaged one is deleted with all before it. Raises OSError."""
+        sectors = BadSectors(Retries().wait)
         self.folder, self.is_durable = folder, True
-        with suppress(OSError, Error, ValueError):
+        with _unless_damaged():
             paths = sorted(folder.glob("*.segment"), reverse=True)
             for age, path in enumerate(paths):
                 if int(path.stem) + age != int(paths[0].stem):
                     break
-                self.own = (_with_end(_read_header(path), self.own[0] if self.own else None), *self.own)
-        with suppress(OSError, Error, ValueError):
-            self.copies = tuple(map(_read_copy, sorted(folder.glob("*.copy"))))
+                self.own = (
+                    _with_end(_read_header(path, sectors), self.own[0] if self.own else None, sectors),
+                    *self.own,
+                )
+        with _unless_damaged():
+            self.copies = tuple(_read_copy(path, sectors) for path in sorted(folder.glob("*.copy")))
         with suppress(OSError):
             for path in set(folder.glob("*.*")).difference(one.path for one in self.own + self.copies):
                 path.unlink()
@@ -210,8 +216,19 @@ def _remove_abandoned_folders(own: Path) -> None:
                 shutil.rmtree(folder)
 
 
-def _read_header(path: Path) -> Segment:
-    with path.open("rb") as file:
+@contextmanager
+def _unless_damaged() -> Iterator[None]:
+    """Give up the segments after damage or on a full disk. Any other error may pass, so it fails the start."""
+    try:
+        with suppress(Error, ValueError):
+            yield
+    except OSError as problem:
+        if classify(problem) is not Fault.NO_SPACE:
+            raise
+
+
+def _read_header(path: Path, sectors: BadSectors | None = None) -> Segment:
+    with (sectors or BadSectors()).open(path) as file:
         frames = read_frames(file, 0, size := file.seek(0, 2))
         (_, place, _), (_, _, body) = islice(frames, 2)
     version, run, cluster, node, follows, entry, serial, time_us, *sums = unpack(place)
@@ -223,21 +240,21 @@ def _read_header(path: Path) -> Segment:
     )
 
 
-def _read_copy(path: Path) -> Segment:
-    return _read_header(path)._replace(
+def _read_copy(path: Path, sectors: BadSectors | None = None) -> Segment:
+    return _read_header(path, sectors)._replace(
         run="", end=Position(int(path.stem.partition("-")[0]), 0), end_weights=NO_WEIGHTS
     )
 
 
-def _with_end(segment: Segment, following: Segment | None) -> Segment:
+def _with_end(segment: Segment, following: Segment | None, sectors: BadSectors) -> Segment:
     """Find the end of a segment, and cut off what a crash has torn."""
     following = following if following is not None and following.run == segment.run else None
     if following is not None and not following.skips:
         return segment._replace(end=following.start, end_us=following.start_us, end_weights=following.start_weights)
     end, end_us, size, weights = segment.start, segment.start_us, segment.body, segment.start_weights
     with segment.path.open("r+b") as file:
-        with suppress(Error):
-            for commit in read_commits(file, size):
+        with suppress(Error), sectors.open(segment.path) as readable:
+            for commit in read_commits(readable, size):
                 end, end_us, size, weights = commit.position, max(end_us, commit.time_us), commit.end, commit.weights
         if following is not None and following.follows != end.number:
             raise ValueError(f"{segment.path} is incomplete")
