@@ -293,7 +293,13 @@ class Builder:
 
     def assign(self, variable: Variable, sql: Sql) -> None:
         """``variable := expression``."""
-        self.store(Reference(variable), self.value_for(variable, sql))
+        whole, declared = Reference(variable), variable.declared
+        if not (variable.is_row and self.follows(variable) and self.is_inlined(sql, declared)):
+            self.store(whole, self.value_for(variable, sql))
+            return
+        late = self.from_typed(variable, self.retyped_value(sql))
+        with self.guarded(self.is_current(), partial(self.hold, variable, late)):  # `store` would test it again.
+            self.hold(variable, self.fields(self.compiled(sql, declared)))
 
     def assign_field(self, target: Reference, sql: Sql) -> None:
         """``variable.field := expression``."""

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from itertools import chain, repeat
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.versions import Row
@@ -9,10 +10,10 @@ from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.binder import domain_casts
 from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.functions.conversions import apply_modifiers, can_assign, convert, shape_of
-from exdbsql.engine.query.functions.enum_versions import in_version, present_type, row_types_in
+from exdbsql.engine.query.functions.enum_versions import changed_type, in_version, present_type, row_types_in
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr, null
 from exdbsql.engine.query.semantics.plan_shapes import make_room
-from exdbsql.engine.txn.routine_host import Columns, RoutineHost
+from exdbsql.engine.txn.routine_host import RoutineHost
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error, ProgrammingError
@@ -20,7 +21,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import TEXT, SqlType
-from exdbsql.schema.values.record import Record
+from exdbsql.schema.values.record import Record, Shape
 
 INPUTS: Final = 0
 """The relation whose columns are the inputs of an expression."""
@@ -50,6 +51,11 @@ def declared_fields(row_type: SqlType) -> list[SqlType]:
     if isinstance(row_type, Composite):
         return [member.domain or member.type for member in row_type.members]
     return [kind for _, kind in row_type.attributes or ()]
+
+
+def needed_type(declared: SqlType | None, given: SqlType | None) -> SqlType | None:
+    """As in PostgreSQL, a value is not checked against the domain that it has. An outer join can make it NULL."""
+    return base_and_domain(declared)[0] if declared is not None and declared == given else declared
 
 
 class Casts:
@@ -87,7 +93,16 @@ class Casts:
 
     def present_value(self, host: RoutineHost, txn: Transaction, typed: Typed, declared: SqlType) -> Any:
         """Convert one value to the session's version of a followed type."""
-        casts = self.at(host.dictionary)
+        casts, (value, kind) = self.at(host.dictionary), typed
+        if casts is self:
+            return self.value(txn, typed, declared)
+        old, new = (shape_of(base_and_domain(one)[0]) for one in (declared, casts.present(declared)))
+        has_moved = new.attributes[: len(old.names)] != old.attributes
+        if has_moved and isinstance(value, Record) and not kind.is_composite and value.attributes != new.attributes:
+            if value.attributes == old.attributes:  # a ``record`` that was read before the DDL
+                typed = old(*value), old.composite
+            elif not (txn.takes_locks or host.executed_ddl):  # Without locks, it may have been read at any time.
+                raise changed_type(host, declared)
         return casts.value(txn, typed, casts.present(declared))
 
     def expression(self, value: Expr, declared: SqlType | None) -> Expr:
@@ -148,32 +163,34 @@ class RowCast:
     ) -> None:
         self._casts, self._targets, self._mismatch = casts, targets, mismatch
         self._shape = shape_of(row_type or TEXT)
-        self._latest: tuple[Columns | None, RowFunction | None] = None, None
+        self._latest: tuple[Shape | None, RowFunction | None] = None, None
 
-    def function(self, columns: Columns) -> RowFunction | None:
-        """The function for rows with these columns, or None if they need no change."""
+    def function(self, shape: Shape) -> RowFunction | None:
+        """The function for rows of a shape, or None if they need no change."""
         known, function = self._latest
-        if columns is not known:
-            function = function if columns == known else self._compiled(columns)
-            self._latest = columns, function
+        if shape is not known:
+            function = function if shape == known else self._compiled(shape)
+            self._latest = shape, function
         return function
 
-    def rows(self, txn: Transaction, columns: Columns, rows: list[Row]) -> list[Row]:
+    def rows(self, txn: Transaction, shape: Shape, rows: list[Row]) -> list[Row]:
         """Convert all rows."""
-        function = self.function(columns)
+        function = self.function(shape)
         return rows if function is None else [function(txn, row) for row in rows]
 
     def record(self, txn: Transaction, record: Record) -> Record:
         """Convert a row value."""
-        function = self.function(record.shape.attributes)
+        function = self.function(record.shape)
         return Record(record.values if function is None else function(txn, record.values), self._shape)
 
-    def _compiled(self, columns: Columns) -> RowFunction | None:
+    def _compiled(self, shape: Shape) -> RowFunction | None:
+        columns, domains = shape.attributes, declared_fields(shape.composite) if shape.composite else shape.domains
+        targets = map(needed_type, self._targets, chain(domains, repeat(None)))
         given: list[Expr] = [input_at(at, kind) for at, (_, kind) in enumerate(columns)]
         if self._mismatch:
             self._check([kind for _, kind in columns])
         padded = given + [null(base_and_domain(target or TEXT)[0]) for target in self._targets[len(given) :]]
-        fields = [self._casts.expression(value, target) for value, target in zip(padded, self._targets, strict=False)]
+        fields = [self._casts.expression(value, target) for value, target in zip(padded, targets, strict=False)]
         if fields == given:
             return None
         template = f"({''.join(f'{{{at}}}, ' for at in range(len(fields)))})"

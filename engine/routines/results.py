@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import repeat
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.query.functions.conversions import shape_of
@@ -19,6 +19,8 @@ from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.record import Record, Shape
+
+_NO_COLUMNS: Final = Shape(())
 
 Outcome = list[Row] | int
 Finish = Callable[[Transaction, Any, Any, Row], Any]
@@ -59,7 +61,7 @@ class SingleValue:
         if len(rows) > 1:
             message = "query returned more than one row"
             raise ProgrammingError(message, sqlstate=sqlstate.CARDINALITY_VIOLATION, context=self._context)
-        row, function = rows[0] if rows else (None,), self._cast.function(columns)
+        row, function = rows[0] if rows else (None,), self._cast.function(statement.record)
         return (row if function is None else function(txn, row))[0]
 
 
@@ -75,6 +77,7 @@ class Targets:
         self._casts, self._types, self._follows = casts, types, follows
         fields = declared_fields(types) if isinstance(types, SqlType) else types
         self._cast = None if fields is None else RowCast(casts, fields)
+        self._of_nulls = RowCast(casts, fields or ())
         self._altered: tuple[Casts, Targets] | None = None
 
     def first(self, txn: Transaction, source: NestedStatement | RowSource, rows: list[Row]) -> tuple[int, Any]:
@@ -85,7 +88,9 @@ class Targets:
             return len(rows), Record(row, shape)
         if self._follows and self._casts.at(source.dictionary) is not self._casts:
             return len(rows), next(iter(self.each(txn, source, [row])))
-        function = self._cast.function(shape.attributes)
+        if not (rows or isinstance(self._types, SqlType)) and any(shape.domains):
+            return 0, self._of_nulls.rows(txn, _NO_COLUMNS, [()])[0]  # Unlike a row, a scalar is checked then.
+        function = self._cast.function(shape)
         return len(rows), row if function is None else function(txn, row)
 
     def each(self, txn: Transaction, source: NestedStatement | RowSource, rows: Iterable[Row]) -> Iterable[Any]:
@@ -100,7 +105,7 @@ class Targets:
                 altered = self._altered = casts, Targets(casts, types)
             rows = altered[1].each(txn, source, rows)
             return map(Record, rows, repeat(shape_of(types))) if isinstance(types, SqlType) else rows
-        function = self._cast.function(shape.attributes)
+        function = self._cast.function(shape)
         return rows if function is None else (function(txn, row) for row in rows)
 
 
@@ -163,10 +168,10 @@ class ResultRows:
                 found = ResultRows(casts, present)(txn, statement, rows, values)
                 return [self._casts.value(txn, (one, present), declared) for one in found]
         if not kind.is_record:
-            return [row[0] for row in self._cast.rows(txn, columns, rows)]
+            return [row[0] for row in self._cast.rows(txn, statement.record, rows)]
         if kind.attributes is None:
             return list(map(Record, rows, repeat(Shape(columns))))
-        records = list(map(Record, self._cast.rows(txn, columns, rows), repeat(shape_of(kind))))
+        records = list(map(Record, self._cast.rows(txn, statement.record, rows), repeat(shape_of(kind))))
         for at, domain in self.domains.items():
             for record in yielding(records) if statement.record.domains[at] != domain else ():
                 self._casts.value(txn, (record[at], record.shape.types[at]), domain)

@@ -15,7 +15,7 @@ from exdbsql.engine.query.functions.conversions import apply_modifiers, can_assi
 from exdbsql.engine.query.functions.enum_versions import in_version, present_type
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.semantics.partition_rows import as_parent_row
-from exdbsql.engine.routines.casts import declared_fields
+from exdbsql.engine.routines.casts import declared_fields, needed_type
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -74,10 +74,8 @@ def result_expression(
 
 
 def _field(dictionary: Dictionary, value: Expr, declared: SqlType, given: SqlType | None) -> Expr:
-    """As in PostgreSQL, a value that has the domain already is not checked. It may be NULL after an outer join."""
-    if isinstance(declared, Domain) and declared != given:
-        return domain_casts.checked(dictionary, declared, value)
-    return value
+    needed = needed_type(declared, given)
+    return domain_casts.checked(dictionary, needed, value) if isinstance(needed, Domain) else value
 
 
 def _assigned(value: Expr, target: SqlType) -> Expr:

@@ -1,4 +1,4 @@
-"""The cases in which a derived column or a routine does not get a domain or a collation as in PostgreSQL."""
+"""The limits within which derived columns and routines get domains and collations."""
 
 import pytest
 
@@ -36,6 +36,16 @@ def test_a_query_agrees_with_the_index_that_calls_its_function(con):
 def test_the_collation_of_a_variable_overrides_that_of_a_column(con):
     con.execute("""DO $$ DECLARE v text COLLATE "C" := 'B'; BEGIN DELETE FROM a WHERE s > v; END $$""")
     assert con.execute("TABLE a").fetchall() == []
+
+
+def test_a_value_is_not_checked_against_its_own_domain(con):
+    con.execute("CREATE VIEW v AS SELECT n FROM a RIGHT JOIN (VALUES (1)) one ON false")
+    body = """DECLARE r v; e record; BEGIN SELECT * INTO r FROM v WHERE false; RETURN NEXT r;
+        SELECT * INTO e FROM v; RETURN NEXT e; RETURN QUERY TABLE v; END"""
+    con.execute(f"CREATE FUNCTION f() RETURNS SETOF v LANGUAGE plpgsql AS '{body}'")
+    assert con.execute("SELECT * FROM f()").fetchall() == [(None,)] * 3
+    with pytest.raises(exdbsql.IntegrityError):
+        con.execute("DO $$ DECLARE x required := 1; BEGIN SELECT n INTO x FROM a WHERE false; END $$")
 
 
 def test_return_query_checks_the_domains_of_output_arguments(con):

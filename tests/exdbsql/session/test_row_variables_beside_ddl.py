@@ -68,6 +68,17 @@ def test_a_row_from_before_the_ddl_of_another_session(s):
         )
 
 
+@pytest.mark.parametrize("read", ["TABLE account INTO e", "e := (SELECT ROW(a.*) FROM account a)"])
+def test_a_record_that_was_read_without_locks(s, read):
+    s.set("row_locks = optimistic")
+    s.run(s.one, *TABLE[:3], "SELECT pg_advisory_lock(1)")
+    body = f"{read}; PERFORM pg_advisory_xact_lock(1); r := e; INSERT INTO log VALUES (r.balance)"
+    finish = s.blocked(s.two, f"DO $$ DECLARE r account; e record; BEGIN {body}; END $$")
+    s.run(s.one, "ALTER TABLE account DROP legacy", "SELECT pg_advisory_unlock(1)")
+    finish()
+    assert s.run(s.two, "TABLE log") == [(5050,)]
+
+
 @pytest.fixture
 def con():
     with closing(exdbsql.connect()) as con:

@@ -29,7 +29,8 @@ _OF_MOVED_ROW: Final[tuple[Event, ...]] = ("UPDATE", "DELETE", "INSERT")
 
 def view_as_table(dictionary: Dictionary, view: View) -> Table:
     """A table with the columns of a view."""
-    members, defaults = view_row_type(dictionary, view).members, dict(view.defaults)
+    members = view_row_type(dictionary, view).members
+    defaults = {one.name: one.domain.default for one in members if one.domain} | dict(view.defaults)
     columns = tuple(
         model.Column(one.name, one.type, default=defaults.get(one.name), collation=one.collation) for one in members
     )
