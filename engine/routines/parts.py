@@ -42,10 +42,12 @@ class Buffer(list[Any]):
     Attributes:
         array: the same elements as an immutable value, if that has been needed since the last change.
         lower: the lower bound. Generated code relies on its being 1 in an object of exactly this class.
+        first: the subscript of the first item. NULLs before `lower` let the array grow downwards in constant time.
     """
 
-    __slots__ = ("array", "lower")
+    __slots__ = ("array", "first", "lower")
     array: Array | None
+    first: int
     lower: int
 
 
@@ -57,7 +59,7 @@ class _ShiftedBuffer(Buffer):
 
 def _buffer(elements: Sequence[Any], lower: int, array: Array | None) -> Buffer:
     buffer = Buffer(elements) if lower == 1 else _ShiftedBuffer(elements)
-    buffer.lower, buffer.array = lower, array
+    buffer.first, buffer.lower, buffer.array = lower, lower, array
     return buffer
 
 
@@ -66,14 +68,16 @@ def whole(held: Buffer | Array | None) -> Array | None:
     if not isinstance(held, Buffer):
         return held
     if held.array is None:
-        held.array = checked_array(tuple(held), held.lower)
+        held.array = checked_array(tuple(held)[held.lower - held.first :], held.lower)
     return held.array
 
 
 def element(held: Any, index: int | None) -> Any:
     """``variable[index]``."""
-    elements = held.elements if type(held) is Array else held
-    if elements is None or index is None or not 0 <= (at := index - held.lower) < len(elements):
+    if held is None or index is None:
+        return None
+    elements, at = (held.elements, index - held.lower) if type(held) is Array else (held, index - held.first)
+    if not 0 <= at < len(elements):
         return None
     found = elements[at]
     return None if type(found) is Array else found
@@ -86,8 +90,16 @@ def with_element(held: Any, index: int | None, value: Any) -> Buffer:
     if not isinstance(held, Buffer) or index is None:
         array = assigned_element(whole(held), value, index)
         return _buffer(array.elements, array.lower, array)
-    held.lower, held.array = splice(held, held.lower, index, (value,)), None
-    return held if (held.lower == 1) == (type(held) is Buffer) else _buffer(held, held.lower, None)
+    if index < held.first:
+        held.first = splice(held, held.first, max(index - len(held), -(2**31)), ())
+    splice(held, held.first, index, (value,))
+    held.array = None
+    if index >= held.lower:
+        return held
+    if 1 in (index, held.lower):
+        return _buffer(held[index - held.first :], index, None)
+    held.lower = index
+    return held
 
 
 def appended(held: Any, value: Any) -> Buffer:
@@ -97,14 +109,14 @@ def appended(held: Any, value: Any) -> Buffer:
         held.array = None
         return held
     if isinstance(held, Buffer):
-        return with_element(held, held.lower + len(held), value)
+        return with_element(held, held.first + len(held), value)
     array = array_append(held, value)
     return _buffer(array.elements, array.lower, array)
 
 
 def length(held: Any, dimension: int) -> int | None:
     """``array_length(variable, dimension)``. A `Buffer` is never empty."""
-    return array_length(held, dimension) if type(held) is Array else len(held) if dimension == 1 else None
+    return array_length(held, dimension) if type(held) is Array else size(held) if dimension == 1 else None
 
 
 def lower_bound(held: Any, dimension: int) -> int | None:
@@ -116,12 +128,12 @@ def upper_bound(held: Any, dimension: int) -> int | None:
     """``array_upper(variable, dimension)``."""
     if type(held) is Array:
         return array_upper(held, dimension)
-    return held.lower + len(held) - 1 if dimension == 1 else None
+    return held.first + len(held) - 1 if dimension == 1 else None
 
 
 def size(held: Any) -> int:
     """``cardinality(variable)``."""
-    return cardinality(held) if type(held) is Array else len(held)
+    return cardinality(held) if type(held) is Array else len(held) + held.first - held.lower
 
 
 READERS: Final[dict[str, tuple[str, Callable[..., Any]]]] = {

@@ -156,6 +156,8 @@ def array_lower(array: Array, dimension: int) -> int | None:
 
 def array_upper(array: Array, dimension: int) -> int | None:
     """``array_upper``."""
+    if dimension == 1 and (elements := array.elements):
+        return array.lower + len(elements) - 1
     return span.stop - 1 if (span := _subscripts(array, dimension)) else None
 
 
