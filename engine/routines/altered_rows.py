@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.query.functions.conversions import shape_of
-from exdbsql.engine.query.functions.enum_versions import Conversion, changed_type, row_types_in
+from exdbsql.engine.query.functions.type_versions import Conversion, changed_type, row_types_in
 from exdbsql.engine.query.semantics.plan_shapes import make_room
 from exdbsql.engine.routines import parts
 from exdbsql.engine.routines.casts import Casts, Typed

@@ -17,7 +17,7 @@ from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.functions.conversions import shape_of
-from exdbsql.engine.query.functions.enum_versions import row_types_in
+from exdbsql.engine.query.functions.type_versions import row_types_in
 from exdbsql.engine.query.ir.expressions import Call, Expr, Param
 from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.query.parser.nesting import deeply

@@ -10,7 +10,7 @@ from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.binder import domain_casts
 from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.functions.conversions import apply_modifiers, can_assign, convert, shape_of
-from exdbsql.engine.query.functions.enum_versions import changed_type, in_version, present_type, row_types_in
+from exdbsql.engine.query.functions.type_versions import changed_type, in_version, present_type, row_types_in
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr, null
 from exdbsql.engine.query.semantics.plan_shapes import make_room
 from exdbsql.engine.txn.routine_host import RoutineHost

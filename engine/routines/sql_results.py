@@ -12,7 +12,7 @@ from exdbsql.engine.query.binder import domain_casts
 from exdbsql.engine.query.binder.scalars import field_domains
 from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.functions.conversions import apply_modifiers, can_assign, convert, record_call
-from exdbsql.engine.query.functions.enum_versions import in_version, present_type
+from exdbsql.engine.query.functions.type_versions import in_version, present_type
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.semantics.partition_rows import as_parent_row
 from exdbsql.engine.routines.casts import declared_fields, needed_type

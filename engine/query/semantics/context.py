@@ -10,9 +10,9 @@ from functools import partial
 from typing import Any, Final, NoReturn
 
 from exdbsql.engine.query.functions.conversions import NAME_CONVERSION, convert
-from exdbsql.engine.query.functions.enum_versions import in_present_version, row_types_in
 from exdbsql.engine.query.functions.relative_dates import relative_date
 from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.engine.query.functions.type_versions import in_present_version, row_types_in
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
 from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.parser.lexical import Literal, read_number, reader_of

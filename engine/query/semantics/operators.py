@@ -18,10 +18,10 @@ from exdbsql.engine.query.functions.conversions import (
     with_fields,
     without_padding,
 )
-from exdbsql.engine.query.functions.enum_versions import are_versions, in_present_version, in_version
 from exdbsql.engine.query.functions.output_forms import for_output
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import Resolved, resolve
+from exdbsql.engine.query.functions.type_versions import are_versions, in_present_version, in_version
 from exdbsql.engine.query.ir.expressions import Call, Compare, Const, Expr, Param, slots
 from exdbsql.engine.query.library.json_values import RawJson
 from exdbsql.engine.query.semantics import interval_operations, vectors

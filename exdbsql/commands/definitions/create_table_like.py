@@ -4,6 +4,7 @@ from dataclasses import replace
 from functools import partial
 
 from exdbsql.commands.context import CommandSession
+from exdbsql.commands.definitions.create_table_as import column_for
 from exdbsql.engine.query.bound.creation import with_bound_definitions
 from exdbsql.engine.query.bound.literals import with_iso_dates
 from exdbsql.engine.query.semantics.name_log import Author
@@ -20,7 +21,7 @@ from exdbsql.schema.model.ddl_statements import CreateTable, CreateTableLike
 from exdbsql.schema.model.stored_texts import texts_of
 from exdbsql.schema.model.table import Column, Table, TableKind
 from exdbsql.schema.types.catalog_types import CatalogType
-from exdbsql.schema.types.sql_types import TEXT, SqlType
+from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
@@ -43,7 +44,10 @@ def _source(session: CommandSession, name: str) -> Table:
     dictionary = session.dictionary
     if name in dictionary.views:
         columns = session.plan(f"SELECT * FROM {session.names.qualified(name)}").statement.columns or ()
-        return Table(0, name, TableKind.REPLICATED, tuple(Column(one.name, one.type or TEXT) for one in columns))
+        made = (
+            Column(one.name, one.type) if in_startup_schema() else column_for(session, one, one.type) for one in columns
+        )
+        return Table(0, name, TableKind.REPLICATED, tuple(made))
     if (system := stored_system_relation(name)) is not None:
         if system.is_restricted:
             session.require_superuser(f"copy the definition of {system.name}", "pg_read_all_data")

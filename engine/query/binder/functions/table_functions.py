@@ -1,11 +1,14 @@
 """Binds functions in FROM."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import zip_longest
+from typing import Any
 
 from exdbsql.engine.query.binder.clause import ExpressionBinder
-from exdbsql.engine.query.binder.scalars.casts import base_type
+from exdbsql.engine.query.binder.scalars.casts import base_type, declared_type
+from exdbsql.engine.query.binder.scalars.field_domains import value_test
 from exdbsql.engine.query.binder.scalars.value_domains import domain_of, field_domains_of
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan
@@ -18,6 +21,8 @@ from exdbsql.engine.query.semantics.set_returning import Columns, SetCalls
 from exdbsql.schema import sqlstate
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.threads.preemption import yielding
+from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import BIGINT, JSON, JSONB, SqlType, record_of
 from exdbsql.schema.values.record import Shape
 from exdbsql.schema.versioning.overrides import overridable
@@ -86,7 +91,14 @@ class FunctionsInFrom:
 
     def _with_domains(self, node: syntax.Expression, definitions: Sequence[syntax.ColumnDefinition]) -> _Function:
         function = self._function(node, definitions)
-        if function.is_scalar:
+        if definitions:
+            domains = [one.type and base_and_domain(declared_type(self.context, one.type))[1] for one in definitions]
+            tests = {at: value_test(self.context.dictionary, one.base, one)[0] for at, one in enumerate(domains) if one}
+            if tests and not self.context.is_isolated:
+                call, names = function.call, (("in_domains", partial(_in_domains, tests)),)
+                call = Call(call.type, call.nullable, function.name, "in_domains({0}, txn)", (call,), names=names)
+                function = replace(function, call=call)
+        elif function.is_scalar:
             domains = [domain_of(self._binder, node)]
         else:
             domains = [domain for _, domain in field_domains_of(self._binder, node)]
@@ -160,6 +172,15 @@ class FunctionsInFrom:
         made = (("record_names", names), ("record_types", types), (called, function))
         call = Call(JSONB, arg.nullable, name, f"{called}({{0}}, record_names, record_types)", (arg,), names=made)
         return _Function(name, call, tuple(OutputColumn(n, t, True) for n, t in zip(names, types, strict=True)))
+
+
+def _in_domains(tests: Mapping[int, Any], rows: Iterable[Sequence[Any]], txn: object) -> list[Sequence[Any]]:
+    """Check rows against the domains of a column definition list."""
+    listed = list(rows)
+    for row in yielding(listed):
+        for at, test in tests.items():
+            test(row[at], txn)
+    return listed
 
 
 def _is_plain(node: syntax.Call) -> bool:

@@ -63,7 +63,10 @@ def find(binder: ExpressionBinder, node: syntax.Call, *, is_built_in: bool, is_c
         if (arranged := overloads.arrangement(parameters, names, expands=not node.is_variadic)) is not None:
             declared = [routine_type(context.dictionary, parameter.type) for parameter in parameters]
             candidates.append(overloads.candidate(routine, rank, declared, *arranged))
-    found = overloads.best(context.dictionary, candidates, [domain_of(binder, arg) or arg.type for arg in args])
+    given = [domain_of(binder, arg) or arg.type for arg in args]
+    if context.variables is not None and not context.names.path.is_stored:  # A stored call must keep its overload.
+        given = [binder.common_domain([one]) or kind for one, kind in zip(values_of(node), given, strict=True)]
+    found = overloads.best(context.dictionary, candidates, given)
     if len(found) == 1 and found[0].routine is not None:
         return Match(found[0].routine, found[0], args)
     if is_built_in and (not found or any(one.routine is None for one in found)):
