@@ -28,11 +28,11 @@ from exdbsql.commands.context import CommandSession
 from exdbsql.commands.syntax.control import Show
 from exdbsql.common.result import Answer, ColumnInfo, Row, Shape
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.bound.binder import shown_entry
 from exdbsql.schema.changes.entries import security_of
 from exdbsql.schema.errors import Error, ProgrammingError
-from exdbsql.schema.lexer.stored_names import split_name, without_prefixes
+from exdbsql.schema.lexer.stored_names import SEPARATOR, split_name, without_prefixes
 from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_tree import leaves_of
 from exdbsql.schema.model.policy_printer import row_security_sql
 from exdbsql.schema.model.printer import (
@@ -43,7 +43,12 @@ from exdbsql.schema.model.printer import (
     sequence_owner_sql,
 )
 from exdbsql.schema.model.publication_printer import identity_sql
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.row_types import relation_of
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.table import Column, Table
+from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.types.nested_types import is_user_defined, with_element
+from exdbsql.schema.types.sql_types import enum_type
 
 
 def _shape(kind: str, *columns: str) -> Shape:
@@ -76,13 +81,13 @@ def _show(session: ClusterSession, statement: Show) -> Answer:
         case ("tables",):
             return _with_shown_names(session, _tables(session))
         case ("columns", "from" | "in", name):
-            return _with_shown_names(session, _columns(_table(session, name)))
+            return _with_shown_names(session, _columns(shown_entry("tables", _table(session, name), session.names)))
         case ("indexes" | "index",):
-            return _with_shown_names(session, _indexes(session.dictionary, _own_tables(session)))
+            return _with_shown_names(session, _indexes(session.names, _own_tables(session)))
         case ("indexes" | "index", "from" | "in" | "on", name):
-            return _with_shown_names(session, _indexes(session.dictionary, [_table(session, name)]))
+            return _with_shown_names(session, _indexes(session.names, [_table(session, name)]))
         case ("create", "table", name):
-            text = _create_table(session.dictionary, _table(session, name).name)
+            text = _create_table(session.names, _table(session, name).name)
             return _answer(_CREATE_TABLE, [(name, session.names.shown_sql(text))])
         case ("cluster",):
             return _cluster(session)
@@ -194,9 +199,12 @@ def _tables(session: CommandSession) -> Answer:
     )
 
 
-def _create_table(dictionary: Dictionary, name: str) -> str:
+def _create_table(names: Names, name: str) -> str:
     """All that makes the table: with its indexes, the sequences that its columns own, and its comments."""
-    table = dictionary.table(name)
+    dictionary = names.dictionary
+    table = _with_prefixes(shown_entry("tables", dictionary.table(name), names), names)
+    indexes = [shown_entry("indexes", one, names) for one in dictionary.indexes_of(name)]
+    security = shown_entry("policies", security_of(dictionary, name), names)
     owned = [s for _, s in sorted(dictionary.sequences.items()) if s.owned_by is not None and s.owned_by[0] == name]
     apart = [s for s in owned if s.owned_by is not None and table.column(s.owned_by[1]).identity is None]
     comments = [
@@ -207,14 +215,34 @@ def _create_table(dictionary: Dictionary, name: str) -> str:
     return "\n".join(
         [
             *[f"{create_sequence_sql(s)};" for s in apart],
-            create_table_sql(table, dictionary.indexes_of(name), owned),
+            create_table_sql(table, indexes, owned),
             *attachment_sql(table),
             *identity_sql(dictionary, name),
             *[f"{sequence_owner_sql(s)};" for s in apart],
-            *[f"{sql};" for sql in row_security_sql(name, security_of(dictionary, name))],
+            *[f"{sql};" for sql in row_security_sql(name, security)],
             *[f"{comment};" for comment in comments],
         ]
     )
+
+
+def _with_prefixes(table: Table, names: Names) -> Table:
+    """`Names.shown_sql` qualifies only names with a prefix. This gives one to the hidden types and parents in public."""
+
+    def name(stored: str) -> str:
+        return stored if names.is_visible(stored) else SEPARATOR.join(("", *split_name(stored)))
+
+    def column(one: Column) -> Column:
+        declared = one.domain or one.type
+        inner = declared.element or declared
+        if not is_user_defined(inner) or names.is_visible(stored := relation_of(inner.name)):
+            return one
+        # Only the name of the type is printed.
+        return replace(one, domain=None, type=with_element(declared, lambda _: enum_type(name(stored), ())))
+
+    keys = tuple(
+        key if key.parent == table.name else replace(key, parent=name(key.parent)) for key in table.foreign_keys
+    )
+    return replace(table, columns=tuple(map(column, table.columns)), foreign_keys=keys)
 
 
 def _columns(table: Table) -> Answer:
@@ -231,13 +259,13 @@ def _key_of(table: Table, column: str) -> str | None:
     return "unique" if any(column in unique.columns for unique in table.uniques) else None
 
 
-def _indexes(dictionary: Dictionary, tables: Any) -> Answer:
+def _indexes(names: Names, tables: Any) -> Answer:
     rows: list[Row] = []
     for table in sorted(tables, key=lambda table: table.name):
         for key in table.unique_keys:
             made_by = "primary key" if key is table.declared_primary_key else "unique"
             rows.append((table.name, key.name, ", ".join(key.columns), True, made_by))
-        for index in dictionary.indexes_of(table.name):
+        for index in (shown_entry("indexes", one, names) for one in names.dictionary.indexes_of(table.name)):
             columns = ", ".join((c.expression or c.name) + (" desc" if c.descending else "") for c in index.columns)
             if index.where is not None:
                 columns += f" where {index.where}"

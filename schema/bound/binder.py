@@ -1,12 +1,20 @@
 """Common requests to the binder of a dictionary."""
 
+from typing import Any
+
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name
 from exdbsql.schema.model.binder import Definition
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.references import replaced
 from exdbsql.schema.model.refs import Changes
-from exdbsql.schema.model.stored_texts import StoredText
+from exdbsql.schema.model.routine_lookup import support_calls, support_functions
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.stored_calls import calls_in
+from exdbsql.schema.model.stored_texts import StoredText, with_texts
 from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.structures.copies import replace
 
 
 def checked_definition(text: StoredText, dictionary: Dictionary) -> Definition:
@@ -21,6 +29,35 @@ def explicit_query(view: View | Table, dictionary: Dictionary) -> str:
     """The query of a view with qualified columns, and without ``*`` and NATURAL."""
     bound = checked_definition(StoredText(view.query or "", "query", view), dictionary)
     return dictionary.binder.explicit(bound, Changes(), dictionary)
+
+
+def shown_entry(part: str, value: Any, names: Names) -> Any:
+    """An entry whose texts keep their meaning in DDL that `Names.shown_sql` prints."""
+    if part == "statistics":
+        return value._replace(keys=tuple(with_built_in_calls(key, names) for key in value.keys))
+    value = with_texts(part, value, lambda text: names.dictionary.binder.shown(text, names, True))
+    return tuple(_with_built_in_support(one, names.dictionary) for one in value) if part == "routines" else value
+
+
+def with_built_in_calls(key: str, names: Names) -> str:
+    """The key of a statistics object calls no routine. DDL does not adapt it to later overloads."""
+    calls = (one for one in calls_in(key) if one.parts[-1] in names.dictionary.routines or names.routines(one.parts))
+    return replaced(key, {(one.start, one.end): f"pg_catalog.{quote_name(one.parts[-1])}" for one in calls})
+
+
+def _with_built_in_support(routine: Routine, dictionary: Dictionary) -> Routine:
+    """The built-in function of an aggregate or an operator can have the stored name of an overload that does not fit."""
+    own, calls = support_functions(dictionary, routine), support_calls(routine)
+    others = {role: bare_name(name) for role, (name, _) in calls.items() if role not in own}
+    names: dict[str, Any] = {
+        role: name for role, name in others.items() if dictionary.binder.is_built_in_function(name)
+    }
+    aggregation, operation = routine.aggregation, routine.operation
+    return replace(
+        routine,
+        aggregation=aggregation and replace(aggregation, **names),
+        operation=operation and replace(operation, **names),
+    )
 
 
 def call_name(stored: str, dictionary: Dictionary) -> str:

@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
+from exdbsql.schema.bound.binder import shown_entry
 from exdbsql.schema.bound.edges import NORMAL, edges_of
 from exdbsql.schema.bound.refs import whole_of
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
@@ -24,6 +25,7 @@ from exdbsql.schema.model.routine_printer import quoted_body, routine_name_sql
 from exdbsql.schema.model.routine_script import Item, in_order, triggers_sql
 from exdbsql.schema.model.script import deepest_first, dictionary_sql, tables_in_order
 from exdbsql.schema.model.search_path import Names, SearchPath
+from exdbsql.schema.model.stored_texts import TEXT_PARTS
 from exdbsql.schema.model.table import Check, CommentKey, Table, TableKind
 from exdbsql.schema.structures.persistent_map import PersistentMap
 from exdbsql.schema.types.domain_types import Domain, DomainCheck
@@ -48,6 +50,8 @@ class DumpScript:
         parts = ("tables", "indexes", "types", "sequences", "views", "routines", "triggers")
         optional = (name for name, part in OPTIONAL_PARTS.items() if part.is_definition)
         own: dict[str, Any] = {part: self._own(getattr(dictionary, part)) for part in (*parts, *optional)}
+        for part in own.keys() & {*TEXT_PARTS, "statistics"}:
+            own[part] = {name: shown_entry(part, value, self.names) for name, value in own[part].items()}
         self._dictionary = type(dictionary)(**own, schemas=frozenset(), databases=PersistentMap())
         stored = {name: _loadable(table) for name, table in own["tables"].items() if table.query is None}
         self.tables, _ = tables_in_order(stored)

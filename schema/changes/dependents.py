@@ -24,7 +24,7 @@ from exdbsql.schema.changes.declarations import with_declarations
 from exdbsql.schema.changes.drops import Cascade, removed
 from exdbsql.schema.changes.uses import Uses, described, entry_of, readers_of, terms_for
 from exdbsql.schema.errors import Error, NotSupportedError
-from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, stored_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.binder import Definition
 from exdbsql.schema.model.dictionary import Dictionary
@@ -80,6 +80,9 @@ def candidates(before: Dictionary, changes: Changes) -> set[Entry]:
     terms = [term for ref in changes.renamed for term in terms_for(ref)]
     # A regprocedure constant and the ID of an overload depend on the names of the routine's types.
     routines = changes.overloaded.union(*(before.structure.keys(one, "routines") for one in terms))
+    # A routine whose stored name has no prefix could also capture the calls of a built-in function in other databases.
+    shared = [name for name in changes.overloaded if before.binder.is_built_in_function(name)]
+    routines |= {stored_name(database, PUBLIC_SCHEMA, name) for name in shared for database in before.databases}
     terms += [term for name in routines for term in terms_for(Ref("routine", name))]
     terms += [("columns", name) for name in changes.constrained]
     found = {one for one in before.dependents(*terms) if one[0] != "indexes"}

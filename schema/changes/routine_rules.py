@@ -49,7 +49,12 @@ def completed(routine: Routine, dictionary: Dictionary) -> Routine:
 def _completed_operator(routine: Routine, options: Operation, dictionary: Dictionary) -> Routine:
     name, types = support_calls(routine)["function"]
     function = support_functions(dictionary, routine).get("function")
-    if name in dictionary.routines and (function is None or function.signature != routine.signature):
+    is_built_in = function is None and dictionary.binder.is_built_in_function(bare_name(name))
+    if (
+        name in dictionary.routines
+        and not is_built_in
+        and (function is None or function.signature != routine.signature)
+    ):
         message = f"function {bare_name(name)}({', '.join(map(shown_type, types))}) does not exist"
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_FUNCTION)
     if function is not None and (function.is_temporary or function.returns_set):

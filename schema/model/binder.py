@@ -48,7 +48,7 @@ class Binder(NamedTuple, Generic[D]):
     reads_zone: Callable[[D, Table, str], bool]
     catalog_source: Callable[[Any], Any]
     column_names: Callable[[str, D], Sequence[str]]
-    qualified_statement: Callable[[str, Routine | None, Any], str]
+    shown: Callable[[StoredText, Any, bool], str]
     same_expression: Callable[[str, str, Table, D], bool]
     result_type: Callable[[str, D], str]
     is_built_in_function: Callable[[str], bool]

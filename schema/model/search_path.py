@@ -37,7 +37,13 @@ from exdbsql.schema.model.row_types import relation_of, row_type, row_type_name,
 from exdbsql.schema.types.composite_types import composite_type
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.standard_domains import standard_domain
-from exdbsql.schema.types.type_names import SHARED_TYPE_NAME, TypeScope, unreserved_folder
+from exdbsql.schema.types.type_names import (
+    SHARED_TYPE_NAME,
+    TypeScope,
+    is_built_in,
+    names_folder_type,
+    unreserved_folder,
+)
 
 _QUOTED_STORED: Final = re.compile("""'"(\x01(?:[^"]|"")*)"'|(?:public\\.)?"(\x01(?:[^"]|"")*)\"""")
 """A stored name inside a string, as nextval takes it, or as an identifier."""
@@ -336,6 +342,12 @@ class Names:
         """An object's name as SQL text, qualified unless it is visible."""
         return quote_name(bare_name(stored)) if self.is_visible(stored) else self.qualified(stored)
 
+    def shown_type(self, stored: str) -> str:
+        """Like `shown`, for a type or a row type, which a built-in type can hide."""
+        parts = (bare_name(stored),)
+        is_own = not (is_built_in(*parts) or names_folder_type(parts, self.types))
+        return quote_name(*parts) if is_own and self.type_or_relation(parts) == stored else self.qualified(stored)
+
     def shown_sql(self, text: str) -> str:
         """Printed DDL without prefixes. Indexes and constraints are never qualified there."""
         known = self.dictionary
@@ -351,7 +363,9 @@ class Names:
                 is_routine or text.endswith(("FUNC = ", "FUNCTION = ", "subtype_diff = "), 0, found.start())
             ):
                 return self.shown_routine(stored, qualified=True)
-            is_member = find_type(known, stored) is None and known.kind_of_relation(stored) in ("INDEX", "CONSTRAINT")
+            if find_type(known, relation_of(stored)) is not None:
+                return self.shown_type(stored) if self.is_visible(stored) else self.qualified(stored)
+            is_member = known.kind_of_relation(stored) in ("INDEX", "CONSTRAINT")
             return quote_name(bare_name(stored)) if is_member else self.shown(stored)
 
         def show_operator(found: re.Match[str]) -> str:
@@ -416,7 +430,8 @@ def with_shown_members(text: str, names: Names) -> str:
         schema, dot, name = tokens[at : at + 3]
         if schema.is_word("pg_catalog") and dot.is_symbol(".") and name.kind is not TokenKind.STRING:
             installed = (one for one in providers(name.value) if one.name in names.extensions)
-            if (folder := unreserved_folder(name.value) or next(installed, None)) is not None:
+            folder = unreserved_folder(name.value) or next(installed, None)
+            if folder and (folder.version or not (text.startswith("(", name.end) and names.routines((name.value,)))):
                 text = text[: schema.start] + names.qualifier(folder, name.value) + text[name.start :]
     return text
 

@@ -1,12 +1,13 @@
 """Supplies the parts of the system catalogs that require binding: view columns and printed definitions."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property, lru_cache
 from typing import Final
 
 from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.printing.deparse import ARGUMENTS_ID, deparse
+from exdbsql.engine.query.binder.printing.shown_names import has_rivals, with_shown_calls, with_shown_objects
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.queries.view_rules import Updatability
 from exdbsql.engine.query.catalog.source import CatalogSource
@@ -27,7 +28,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import system_columns
 from exdbsql.schema.model.search_path import Names, SearchPath
-from exdbsql.schema.model.shown_text import shown_text
+from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.model.table import Column, Table, TableKind
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
@@ -100,11 +101,13 @@ class BoundSource(CatalogSource):
             return frozenset()
 
     def _parsed(
-        self, text: str, table: Table | None, aliases: tuple[str, ...] = ()
+        self, text: str, table: Table | None, aliases: tuple[str, ...] = (), types: Sequence[SqlType] = ()
     ) -> tuple[ExpressionBinder, list[syntax.Expression]]:
         parsed = parse_statement(f"SELECT {text}")
         context = StatementContext.of(parsed, self.dictionary, ())
-        context.node_types = {} if self.names.extensions else None
+        context.node_types = {}
+        for slot, kind in zip(context.slots, types, strict=False):
+            slot.type = kind
         scope = Scope(context)
         if table is not None:
             for alias in aliases or (bare_name(table.name),):
@@ -113,12 +116,19 @@ class BoundSource(CatalogSource):
         nodes = [target.value for target in parsed.tree.targets]
         return QueryBinder(context).expressions(scope, "a definition"), nodes
 
+    def _printed(
+        self, text: str, table: Table | None, pretty: bool, aliases: tuple[str, ...] = (), types: Sequence[SqlType] = ()
+    ) -> str:
+        """An expression with its implicit casts. These take part in the choice of its names, so it is bound again."""
+        binder, nodes = bind_stored(self._parsed, text, table, aliases, types)
+        text = deparse(binder, nodes[0], text, self.names, pretty=pretty) if nodes else text
+        if nodes and has_rivals(text, self.names):
+            binder, (node,) = bind_stored(self._parsed, text, table, aliases, types)
+            text = with_shown_calls(node, binder.context, lambda: binder.bind(node), self.names).removeprefix("SELECT ")
+        return with_shown_objects(text, self.names)
+
     def expression_sql(self, text: str, table: Table | None, pretty: bool = False) -> str:
-        binder, nodes = bind_stored(self._parsed, text, table)
-        items = list(_items(text))
-        if len(items) == 1:
-            return shown_text(deparse(binder, nodes[0], text, self.names, pretty=pretty) if nodes else text, self.names)
-        return ", ".join(self.expression_sql(part, table, pretty) for part in items)
+        return ", ".join(self._printed(part, table, pretty) for part in _items(text))
 
     def value_sql(self, text: str, target: SqlType) -> str:
         base = base_and_domain(target)[0]
@@ -129,37 +139,29 @@ class BoundSource(CatalogSource):
         return self.expression_sql(text, None)
 
     def condition_sql(self, text: str, relation: str, pretty: bool = False) -> str:
-        binder, (node,) = self._parsed(text, self.dictionary.tables.get(relation), ("old", "new"))
-        return shown_text(deparse(binder, node, text, self.names, pretty=pretty), self.names)
+        return self._printed(text, self.dictionary.tables.get(relation), pretty, ("old", "new"))
 
     def body_sql(self, routine: Routine) -> str:
         if routine.body_form == "atomic":
-            statements = (self._statement_sql(one.text, routine) for one in split_statements(routine.body))
-            return "BEGIN ATOMIC\n" + "".join(f" {text};\n" for text in statements) + "END"
+            statements = split_statements(self._shown(StoredText(routine.body, "body", routine)))
+            return "BEGIN ATOMIC\n" + "".join(f" {text};\n" for text, _ in statements) + "END"
         types = [base_and_domain(self.routine_type(one.type))[0] for one in routine.inputs]
         columns = tuple(Column(one.name, t) for one, t in zip(routine.inputs, types, strict=True) if one.name)
-        binder, (node,) = self._parsed(
-            routine.body, Table(ARGUMENTS_ID, bare_name(routine.name), TableKind.LOCAL, columns)
-        )
-        for slot, t in zip(binder.context.slots, types, strict=False):
-            slot.type = t
-        return f"RETURN {shown_text(deparse(binder, node, routine.body, self.names, pretty=False), self.names)}"
+        arguments = Table(ARGUMENTS_ID, bare_name(routine.name), TableKind.LOCAL, columns)
+        return f"RETURN {self._printed(routine.body, arguments, False, types=types)}"
 
     def expression_type(self, text: str, table: Table) -> SqlType:
         binder, nodes = bind_stored(self._parsed, text, table)
         return bind_stored(binder.bind, nodes[0]).type or TEXT
 
-    def _statement_sql(self, text: str, routine: Routine | None = None) -> str:
-        if self.names.extensions:
-            text = self.dictionary.binder.qualified_statement(text, routine, self.names)
-        return shown_text(text, self.names)
+    def _shown(self, stored: StoredText) -> str:
+        return self.dictionary.binder.shown(stored, self.names, False)
 
     def query_sql(self, name: str) -> str:
+        view = self.dictionary.views.get(name) or self.dictionary.tables[name]
         if not self._query_columns(name):
-            return f" {shown_text(self._query(name), self.names)};"
-        query = self._statement_sql(
-            explicit_query(self.dictionary.views.get(name) or self.dictionary.tables[name], self.dictionary)
-        )
+            return f" {self._shown(StoredText(self._query(name), 'query', view))};"
+        query = self._shown(StoredText(explicit_query(view, self.dictionary), "query", view))
         own, declared = ([c.name for c in columns] for columns in (self._query_columns(name), self.columns(name)))
         return f" {with_column_names(query, own, declared)};"
 

@@ -1,11 +1,12 @@
 """Runs the binder over a stored text of any kind, in the scope of its place."""
 
+from functools import partial
 from typing import Final
 
 from exdbsql.engine.query.bind_statement import bound_parts
 from exdbsql.engine.query.binder.changes.triggers import view_as_table
 from exdbsql.engine.query.binder.definitions import selected
-from exdbsql.engine.query.binder.printing.qualified_operators import with_qualified_operators
+from exdbsql.engine.query.binder.printing.shown_names import has_rivals, with_shown_calls, with_shown_objects
 from exdbsql.engine.query.binder.queries.policies import policy_condition, policy_row
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.queries.view_rules import view_row_type
@@ -24,6 +25,7 @@ from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import VALUE, as_table
 from exdbsql.schema.model.named_routines import own_path
+from exdbsql.schema.model.references import replaced
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import row_type
 from exdbsql.schema.model.search_path import STORED_PATH, Names
@@ -60,11 +62,15 @@ def bind_text(stored: StoredText, dictionary: Dictionary, log: NameLog) -> list[
         context.name_log = log
         if log.author and (registered := log.author.functions):
             context.functions, context.aggregates = registered.functions, registered.aggregates
-        if stored.place in ("query", "body"):
-            bound_parts(parsed.tree, context)
-        else:
-            _bind_expression(stored, selected(parsed), context)
+        _bind_statement(stored, parsed, context)
     return statements
+
+
+def _bind_statement(stored: StoredText, parsed: ParsedStatement, context: StatementContext) -> None:
+    if stored.place in ("query", "body"):
+        bound_parts(parsed.tree, context)
+    else:
+        _bind_expression(stored, selected(parsed), context)
 
 
 def _context(parsed: ParsedStatement, dictionary: Dictionary, routine: Routine | None) -> StatementContext:
@@ -121,15 +127,13 @@ def column_names(name: str, dictionary: Dictionary) -> list[str]:
     return [column for column, _ in row_type_of(name, dictionary).attributes or ()]
 
 
-def qualified_statement(sql: str, routine: Routine | None, names: Names) -> str:
-    """A stored query, or a statement of a routine, with the schemas that the operators of extensions need."""
-
-    def bind() -> tuple[syntax.Node, StatementContext]:
-        parsed = parse_statement(sql, in_routine=routine is not None)
-        context = _context(parsed, names.dictionary, routine)
-        context.node_types = {}
-        bound_parts(parsed.tree, context)
-        return parsed.tree, context
-
-    tree, context = in_utc(bind_stored, bind)
-    return with_qualified_operators(sql, tree, context, names)
+def shown_text(stored: StoredText, names: Names, is_ddl: bool) -> str:
+    """A text with the names that its objects have for a session. With `is_ddl`, `Names.shown_sql` completes it."""
+    prefix, edits = prefix_of(stored), {}
+    for sql, offset in split_statements(prefix + stored.text) if has_rivals(stored.text, names) else ():
+        parsed = bind_stored(parse_statement, sql, in_routine=stored.place == "body")
+        context = _context(parsed, names.dictionary, stored.owner if stored.place == "body" else None)
+        context.name_log, context.node_types = NameLog(), {}
+        bind = partial(bind_stored, _bind_statement, stored, parsed, context)
+        edits[offset, offset + len(sql)] = with_shown_calls(parsed.tree, context, bind, names, is_ddl=is_ddl)
+    return with_shown_objects(replaced(prefix + stored.text, edits)[len(prefix) :], names, is_ddl=is_ddl)

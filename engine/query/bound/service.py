@@ -9,7 +9,7 @@ from exdbsql.engine.query.binder.functions.calls import is_built_in_function
 from exdbsql.engine.query.binder.queries.query import row_binder
 from exdbsql.engine.query.binder.queries.view_rules import view_row_type
 from exdbsql.engine.query.binder.routines.routine_aggregates import applied
-from exdbsql.engine.query.bound.binding import column_names, qualified_statement, row_type_of
+from exdbsql.engine.query.bound.binding import column_names, row_type_of, shown_text
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.explicit import explicit_text
 from exdbsql.engine.query.bound.printer import printed_text
@@ -60,7 +60,7 @@ BINDER: Final[Binder[Dictionary]] = Binder(
     reads_zone=reads_zone,
     catalog_source=BoundSource,
     column_names=column_names,
-    qualified_statement=qualified_statement,
+    shown=shown_text,
     same_expression=same_expression,
     result_type=result_type,
     is_built_in_function=is_built_in_function,

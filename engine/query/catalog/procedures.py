@@ -14,6 +14,7 @@ from exdbsql.schema.lexer.identifiers import quote_name, quote_text, split_ident
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.oids import built_in_type_oid
+from exdbsql.schema.model.routine_lookup import support_calls, support_functions
 from exdbsql.schema.model.routines import Argument, Routine, Volatility
 
 _VOLATILITIES: Final[dict[str, Volatility]] = {"i": "immutable", "s": "stable", "v": "volatile"}
@@ -135,20 +136,16 @@ class Procedures:
                     found.setdefault(tuple(self.input_oids(one)), one)
         return list(found.values())
 
-    def support_functions(self, aggregate: Procedure) -> list[Procedure | None]:
-        """The transition, final and combine functions of a user-defined aggregate."""
-        options = aggregate.routine.aggregation
-        assert options is not None
-        wanted = [self.type_oid(aggregate, options.state_type), *self.input_oids(aggregate)]
-        final = options.final and self.closest(options.final, wanted if options.final_extra else wanted[:1])
-        combine = options.combine and self.closest(options.combine, wanted[:1] * 2)
-        return [self.closest(options.transition, wanted), final or None, combine or None]
-
-    def closest(self, stored: str, types: list[int]) -> Procedure | None:
-        """The overload that shares the most input types with a call."""
+    def support_function(self, owner: Routine, role: str) -> Procedure | None:
+        """A function of a user-defined aggregate or operator, by its key in `support_calls`."""
+        source = self._source
+        if (call := support_calls(owner).get(role)) is None:
+            return None
+        if routine := support_functions(source.dictionary, owner).get(role):
+            return self.find(source.oid_of.routine(routine))
+        stored, types = call[0], [source.oid_of.type(source.routine_type(text)) for text in call[1]]
         named = [one for one in self._overloads(bare_name(stored)) if len(one.routine.inputs) == len(types)]
-        own = [one for one in named if one.key is not None and one.routine.name == stored]
-        candidates = own or [one for one in named if one.key is None]
+        candidates = [one for one in named if one.key is None] or [one for one in named if one.routine.name == stored]
         return max(candidates, key=lambda one: sum(map(eq, self.input_oids(one), types)), default=None)
 
     def short_name(self, one: Procedure) -> str:

@@ -31,7 +31,7 @@ from exdbsql.schema.model.partition_tree import default_partition, is_valid_inde
 from exdbsql.schema.model.publications import DEFAULT_IDENTITY
 from exdbsql.schema.model.refs import Ref, routine_ref
 from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.shown_text import shown_text
+from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.model.table import Check, Column, CommentKey, Identity, IndexColumn, IndexDef, Table, UniqueKey
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN
 from exdbsql.schema.values.array import Array
@@ -331,7 +331,7 @@ def pg_rewrite(source: CatalogSource) -> Rows:
     """The rows of ``pg_rewrite``."""
     qualified = Names(source.dictionary, source.names.path._replace(schemas=()))
     for name, query in source.queries.items():
-        action = shown_text(query, qualified)
+        action = source.dictionary.binder.shown(StoredText(query, "query", None), qualified, False)
         yield source.oid_of.rule(name), "_RETURN", source.oid_of.relation(name), "1", "O", True, "<>", action
 
 

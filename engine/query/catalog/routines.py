@@ -79,7 +79,8 @@ def pg_aggregate(source: CatalogSource) -> Rows:
     procedures = Procedures(source)
     for own in procedures.own:
         if (options := own.routine.aggregation) is not None:
-            step, final, combine = (f.oid if f else 0 for f in procedures.support_functions(own))
+            functions = (procedures.support_function(own.routine, role) for role in ("transition", "final", "combine"))
+            step, final, combine = (f.oid if f else 0 for f in functions)
             yield common | row(
                 aggfnoid=own.oid, aggtransfn=step, aggfinalfn=final, aggfinalextra=options.final_extra,
                 aggtranstype=procedures.type_oid(own, options.state_type), agginitval=options.initial,
@@ -103,7 +104,7 @@ def _user_operators(source: CatalogSource) -> Rows:
         assert one.operation is not None
         operands = [source.oid_of.type(source.routine_type(operand.type)) for operand in one.arguments]
         (*left, right), options = operands, one.operation
-        function = Procedures(source).closest(options.function, operands)
+        function = Procedures(source).support_function(one, "function")
         yield row(
             oid=source.oid_of.routine(one), oprname=bare_name(one.name), oprnamespace=source.namespace(one.name),
             oprowner=roles.owner_id(source.access, one.key), oprkind="b" if left else "l", oprcanmerge=options.merges,

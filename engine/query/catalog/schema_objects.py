@@ -5,6 +5,7 @@ from typing import Final
 
 from exdbsql.engine.query.catalog import oids, roles
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
+from exdbsql.schema.bound.binder import with_built_in_calls
 from exdbsql.schema.changes.statistics_changes import key_column
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
@@ -51,7 +52,7 @@ def _keys(source: CatalogSource, one: ExtendedStatistics) -> tuple[list[int], li
     """The positions of the columns in ascending order, and the expressions."""
     names = list(filter(None, map(key_column, one.keys)))
     positions = source.dictionary.tables[one.table].column_positions(names)
-    return sorted(positions), [key for key in one.keys if key_column(key) is None]
+    return sorted(positions), [with_built_in_calls(key, source.names) for key in one.keys if key_column(key) is None]
 
 
 def pg_statistic_ext(source: CatalogSource) -> Rows:

@@ -139,8 +139,10 @@ def _shown_relation(source: CatalogSource, relation: SystemRelation) -> str:
 
 def _type_names(source: CatalogSource) -> dict[int, str]:
     named = [(_shown(source, t, folder), t.oid, t.array_oid) for t, folder in source.registered_types.items()]
-    named += [(source.names.shown(name), *source.oid_of.user_types(name)) for name in source.types]
-    named += [(source.names.shown(name), *source.oid_of.row_types(name)) for name in (*source.tables, *source.views)]
+    named += [(source.names.shown_type(name), *source.oid_of.user_types(name)) for name in source.types]
+    named += [
+        (source.names.shown_type(name), *source.oid_of.row_types(name)) for name in (*source.tables, *source.views)
+    ]
     return {oid: name for name, oid, _ in named} | {array: f"{name}[]" for name, _, array in named if array}
 
 

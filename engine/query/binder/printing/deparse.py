@@ -10,7 +10,8 @@ from typing import Final, NamedTuple
 from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.functions.calls import is_built_in_function
 from exdbsql.engine.query.binder.printing import implicit_casts
-from exdbsql.engine.query.binder.printing.qualified_operators import LIKE_OPERATORS, with_qualified_operators
+from exdbsql.engine.query.binder.printing.call_names import CallNames
+from exdbsql.engine.query.binder.printing.qualified_operators import LIKE_OPERATORS
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.binder.scalars.casts import declared_type
 from exdbsql.engine.query.binder.system.catalog_functions import system_type_name
@@ -21,8 +22,10 @@ from exdbsql.engine.query.functions.relative_dates import has_dates
 from exdbsql.engine.query.functions.signatures import is_extension_type
 from exdbsql.engine.query.semantics import extension_operators
 from exdbsql.engine.query.semantics.other_dialects import standard_call
+from exdbsql.schema.bound.binder import call_name
 from exdbsql.schema.errors import DatabaseError, NotSupportedError
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import scan, top_level
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
@@ -34,8 +37,10 @@ from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.pseudo_types import is_pseudo
 from exdbsql.schema.types.sql_types import BOOLEAN, CHAR, INTEGER, JSONB, NUMERIC, TEXT, VARCHAR, SqlType, array_of
+from exdbsql.schema.types.type_names import stored_type_sql
 from exdbsql.schema.values.input_clock import is_relative
 from exdbsql.schema.values.session_zone import in_utc
+from exdbsql.schema.versioning.overrides import in_startup_schema
 
 _NEVER, _OR, _AND, _NOT, _OPERATOR, _SUM, _PRODUCT, _ATOM = range(8)
 """How tightly a printed expression binds. Only the pretty form omits parentheses."""
@@ -69,27 +74,31 @@ def deparse(binder: ExpressionBinder, node: syntax.Expression, text: str, names:
         binder.bind(node)  # pg_get_expr accepts any text.
         return _Printer(binder, names, pretty).print(node).text
     except DatabaseError:
-        shown = with_qualified_operators(binder.context.text, node, binder.context, names).removeprefix("SELECT ")
         is_bare = isinstance(node, _PARENTHESIZED) and len(list(top_level(scan(text)))) > 1
-        return f"({text})" if is_bare and shown == text and not pretty else shown
+        return f"({text})" if is_bare and not pretty else text
 
 
 def _unprintable() -> NotSupportedError:
     return NotSupportedError("cannot print this expression")
 
 
+def _type_sql(kind: SqlType) -> str:
+    """A start-up schema must store the texts of earlier releases."""
+    return str(kind) if in_startup_schema() else stored_type_sql(kind)
+
+
 def _constant(text: str, target: SqlType) -> str:
     """A string as a constant of a type. The type's length or precision does not change the text."""
     if is_relative(text) and has_dates(target):
-        return f"{quote_text(text)}::{target}"
+        return f"{quote_text(text)}::{_type_sql(target)}"
     kind = target if target.name == "interval" else target.unconstrained
     value = in_utc(kind.parse, text)
     shown = kind.format(value)
     if kind == BOOLEAN:
         return str(value).lower()
     if (kind == INTEGER and value >= 0) or (kind == NUMERIC and re.fullmatch(r"\d+\.\d+", shown)):
-        return shown if kind == target else f"{shown}::{target}"
-    return f"{quote_text(shown)}::{target}"
+        return shown if kind == target else f"{shown}::{_type_sql(target)}"
+    return f"{quote_text(shown)}::{_type_sql(target)}"
 
 
 class _Printer:
@@ -215,7 +224,7 @@ class _Printer:
         if isinstance(node, syntax.String):
             return _Printed(_constant(node.value, target))
         if isinstance(node, syntax.Null):
-            return _Printed(f"NULL::{target}")
+            return _Printed(f"NULL::{_type_sql(target)}")
         own = self._type(node)
         return (
             self.print(node) if own in (None, target) and not self._has_domain(node) else self._converted(node, target)
@@ -236,8 +245,8 @@ class _Printer:
             return table.has_column(node.parts[-1]) and table.column(node.parts[-1]).domain is not None
         return False
 
-    def _cast(self, inner: _Printed, target: object) -> _Printed:
-        return _Printed(f"{self._operand(inner) if self._pretty else f'({inner.text})'}::{target}")
+    def _cast(self, inner: _Printed, target: SqlType) -> _Printed:
+        return _Printed(f"{self._operand(inner) if self._pretty else f'({inner.text})'}::{_type_sql(target)}")
 
     def _written_cast(self, node: syntax.Cast) -> _Printed:
         operand, name = node.operand, system_type_name(node.type)
@@ -323,7 +332,7 @@ class _Printer:
             common = self._common_type([node.operand, *fixed])
             left, element = implicit_casts.of_operator(op, own, common)
             values = _Printed(f"ARRAY[{self._list(fixed, [common] * len(fixed))}]")
-            values = values if element in (None, common) else self._cast(values, f"{element}[]")
+            values = values if element is None or element == common else self._cast(values, array_of(element))
             shown = operator_sql(op, (left, element), self._names)
             tests.append(self._quantified(self._as(node.operand, left), shown, node.negated, values))
         tests += [self._binary(node.operand, op, item) for item in node.items if item not in fixed]
@@ -347,7 +356,7 @@ class _Printer:
 
     def _array(self, node: syntax.Array, target: SqlType) -> _Printed:
         if not node.elements:
-            return _Printed(f"ARRAY[]::{target}")
+            return _Printed(f"ARRAY[]::{_type_sql(target)}")
         items = (
             self._array(one, target)
             if isinstance(one, syntax.Array)
@@ -394,7 +403,10 @@ class _Printer:
                 parts.append(self._argument(arg, inputs[at].type))
         if is_variadic:
             parts[-1] = f"VARIADIC {parts[-1]}"
-        return _Printed(f"{quote_name(routine.name)}({', '.join(parts)})")
+        name = quote_name(routine.name)
+        if node.schema and not in_startup_schema():
+            name = f"{node.overload}.{name}" if node.overload else call_name(routine.name, self._names.dictionary)
+        return _Printed(f"{name}({', '.join(parts)})")
 
     def _user_operator(self, node: syntax.Operation, operator: Routine) -> _Printed:
         if not isinstance(node, syntax.Operator | syntax.Prefix):
@@ -418,7 +430,7 @@ class _Printer:
         return self.print(node).text if self._has_domain(node) else self._cast(own, domain).text
 
     def _call(self, node: syntax.Call) -> _Printed:
-        name, args = node.name, node.args
+        name, args = bare_name(node.name), node.args
         if node.is_variadic or is_sql_json(node) or standard_call(node) is not node:
             raise _unprintable()
         if name in _CONDITIONALS:
@@ -437,6 +449,9 @@ class _Printer:
         texts = [part.text for part in parts]
         if not node.is_sql_form:
             schema = function_schema(name, types, self._names) if is_built_in_function(name) else "pg_catalog."
+            context, printed = self._binder.context, [new or old for new, old in zip(types, given, strict=True)]
+            if not (schema or in_startup_schema() or CallNames(context, context.names).finds(node, printed, None)):
+                schema = "pg_catalog."
             return _Printed(f"{schema}{quote_name(name)}({', '.join(texts)})")
         if name == "extract" and isinstance(args[0], syntax.String) and args[0].value.isalpha():
             return _Printed(f"EXTRACT({args[0].value} FROM {texts[1]})")

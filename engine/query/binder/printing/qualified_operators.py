@@ -1,19 +1,16 @@
-"""Rewrites stored text so that PostgreSQL finds the operators and overloads of extensions outside the search path.
+"""Rewrites stored text so that its operators and calls have the names that `CallNames` gives them.
 
-An unqualified ``=`` would compare citext as text there. ``OPERATOR(schema.=)`` has another precedence, so the operation
-and its operands get parentheses. IS DISTINCT FROM, NULLIF, CASE and USING have no qualified form, as in PostgreSQL.
+``OPERATOR(schema.=)`` has another precedence, so the operation and its operands get parentheses. IS DISTINCT FROM,
+NULLIF, CASE and USING have no qualified form, as in PostgreSQL.
 """
 
-from collections.abc import Mapping
 from itertools import accumulate, pairwise
 from typing import Final
 
 from exdbsql.engine.query.binder.printing import implicit_casts
-from exdbsql.engine.query.catalog.member_names import function_schema, operator_sql
+from exdbsql.engine.query.binder.printing.call_names import CallNames
 from exdbsql.engine.query.semantics import extension_operators
-from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.lexer.tokens import tokenize
-from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax import operators
 from exdbsql.schema.syntax.reader import Reader
@@ -25,13 +22,11 @@ LIKE_OPERATORS: Final = {"like": "~~", "ilike": "~~*", "similar": "~"}
 _DEPTH: Final = {"(": 1, ")": -1}
 
 
-def with_qualified_operators(text: str, tree: syntax.Node, context: StatementContext, names: Names) -> str:
-    """The text of a tree that `context` has bound while it recorded `node_types`."""
-    if not (names.extensions and context.node_types):
-        return text
-    writer = _Writer(text, context.node_types, names)
+def with_qualified_operators(text: str, tree: syntax.Node, names: CallNames) -> str:
+    """The text of a tree, with the schemas that it needs."""
+    writer = _Writer(text, names)
     for node in reversed(list(walk(tree))):
-        if node in context.node_types and node not in context.called:
+        if node in names.types or isinstance(node, syntax.Call):
             writer.rewrite(node)
     return "".join(writer.pieces)
 
@@ -47,8 +42,8 @@ def _enclosed(text: str) -> str:
 class _Writer:
     """`pieces` has the text of each token and the space behind it. A rewritten node takes the piece of its first token."""
 
-    def __init__(self, text: str, types: Mapping[syntax.Node, SqlType | None], names: Names) -> None:
-        self._reader, self._types, self._names = Reader(text), types, names
+    def __init__(self, text: str, names: CallNames) -> None:
+        self._reader, self._types, self._names = Reader(text), names.types, names
         starts = [token.start for token in self._reader.tokens if token.end > token.start]
         self._index = {start: at for at, start in enumerate(starts)}
         self.pieces = [text[start:end] for start, end in pairwise([*starts, len(text)])]
@@ -56,7 +51,7 @@ class _Writer:
     def rewrite(self, node: syntax.Node) -> None:
         """Rewrite a node, after the nodes below it."""
         match node:
-            case syntax.Operator(in_catalog=True) | syntax.Quantified(in_catalog=True):
+            case syntax.Operation(name=(_, *_)):
                 pass
             case syntax.Operator():
                 self._binary(node, node.op)
@@ -91,7 +86,8 @@ class _Writer:
         """The operator with its schema, if it needs one."""
         if op[-1].isalpha():
             return None
-        shown = operator_sql(op, implicit_casts.of_operator(op, self._type(left), right), self._names)
+        given = self._type(left), right
+        shown = self._names.operator(op, given, implicit_casts.of_operator(op, *given))
         return None if shown == op else shown
 
     def _text(self, first: int, end: int) -> str:
@@ -126,7 +122,11 @@ class _Writer:
         self.pieces[first:end] = [text + old[len(old.rstrip()) :], *[""] * (end - first - 1)]
 
     def _binary(self, node: syntax.Operator | syntax.IsDistinct, op: str) -> None:
-        if shown := self._qualified(op, node.left, self._type(node.right)):
+        shown = self._qualified(op, node.left, self._type(node.right))
+        if isinstance(node.left, syntax.Row) and isinstance(node.right, syntax.Row):
+            pairs, built_in = zip(node.left.fields, node.right.fields, strict=False), f"OPERATOR(pg_catalog.{op})"
+            shown = built_in if any(self._qualified(op, a, self._type(b)) == built_in for a, b in pairs) else None
+        if shown:
             reader = self._reader
             first, left = self._left(node)
             level = operators.next_precedence(reader)
@@ -136,11 +136,12 @@ class _Writer:
             self._replace(first, f"{left} {shown} {self._right(level)}")
 
     def _prefix(self, node: syntax.Prefix) -> None:
-        found = extension_operators.overload(node.op, (self._type(node.operand),))
-        if found and (shown := operator_sql(node.op, found.args, self._names)) != node.op:
+        found = extension_operators.overload(node.op, given := (self._type(node.operand),))
+        is_sign = node.op in ("+", "-")
+        if (shown := self._names.operator(node.op, given, found.args if found else (None,))) != node.op:
             self._reader.move_to(first := self._index[node.start])
             operators.read_operator(self._reader)
-            self._replace(first, f"{shown} {self._right(operators.OTHER)}")
+            self._replace(first, f"{shown} {self._right(operators.COLLATE if is_sign else operators.OTHER)}")
 
     def _quantified(
         self, node: syntax.Node, operand: syntax.Node, op: str, values: syntax.Node, *, is_all: bool
@@ -157,13 +158,26 @@ class _Writer:
             self._replace(first, f"{left} {shown} {'ALL' if is_all else 'ANY'} {right}")
 
     def _in_list(self, node: syntax.InList) -> None:
-        own = self._type(node.operand)
-        shown = self._qualified("<>" if node.negated else "=", node.operand, own)
-        if own and shown and all(self._type(item) in (None, own) for item in node.items):
+        op, own = "<>" if node.negated else "=", self._type(node.operand)
+        if not all(self._type(item) in (None, own) for item in node.items):
+            self._comparisons(node, op)
+        elif own and (shown := self._qualified(op, node.operand, own)):
             first, left = self._left(node)
             self._reader.move_to(self._reader.at + 1 + node.negated)
             values = f"ARRAY[{self._brackets()}]::{stored_type_sql(array_of(own))}"
             self._replace(first, f"{left} {shown} {'ALL' if node.negated else 'ANY'} ({values})")
+
+    def _comparisons(self, node: syntax.InList, op: str) -> None:
+        """Items of several types may each need another operator."""
+        shown = [self._qualified(op, node.operand, self._type(item)) for item in node.items]
+        if f"OPERATOR(pg_catalog.{op})" in shown:
+            first, left = self._left(node)
+            self._reader.move_to(self._reader.at + 2 + node.negated)
+            tests = []
+            for one in shown:
+                tests.append(f"{left} {one or op} {self._right(0)}")
+                self._reader.take()
+            self._replace(first, (" AND " if node.negated else " OR ").join(tests))
 
     def _like(self, node: syntax.Like) -> None:
         function = "similar_to_escape" if node.kind == "similar" else "like_escape" if node.escape else None
@@ -192,10 +206,7 @@ class _Writer:
             self._replace(first, f"NOT ({text})" if node.negated else text)
 
     def _call(self, node: syntax.Call) -> None:
-        given = list(map(self._type, node.args))
-        types = [new or old for new, old in zip(implicit_casts.of_function(node.name, given), given, strict=True)]
-        if not node.is_sql_form and (schema := function_schema(node.name, types, self._names)):
+        if not node.is_sql_form and (name := self._names.function(node)):
             first = self._index[node.start]
-            name = self._reader.keys.index("(", first) - 1
-            self.pieces[first:name] = [""] * (name - first)
-            self.pieces[first] = schema + self.pieces[first]
+            end = self._reader.keys.index("(", first)
+            self.pieces[first:end] = [name, *[""] * (end - first - 1)]

@@ -19,6 +19,7 @@ from exdbsql.schema.model.routines import Argument, Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType, array_of
+from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
 def visible_routines(names: Names, schema: str | None, name: str) -> list[tuple[int, Routine]]:
@@ -55,23 +56,37 @@ def find(binder: ExpressionBinder, node: syntax.Call, *, is_built_in: bool, is_c
     if not routines and not is_call:
         return None
     by_name(context, node)
-    names = [arg.name if isinstance(arg, syntax.NamedArgument) else None for arg in node.args]
     args = [binder.bind(value) for value in values_of(node)]
-    candidates = list(_built_in_candidates(context, node)) if is_built_in and not any(names) else []
-    for rank, routine in routines:
-        parameters = parameters_of(routine, with_outputs=is_call)
-        if (arranged := overloads.arrangement(parameters, names, expands=not node.is_variadic)) is not None:
-            declared = [routine_type(context.dictionary, parameter.type) for parameter in parameters]
-            candidates.append(overloads.candidate(routine, rank, declared, *arranged))
     given = [domain_of(binder, arg) or arg.type for arg in args]
     if context.variables is not None and not context.names.path.is_stored:  # A stored call must keep its overload.
         given = [binder.common_domain([one]) or kind for one, kind in zip(values_of(node), given, strict=True)]
-    found = overloads.best(context.dictionary, candidates, given)
+    found = best_routines(context, context.call_names, node, routines, given, is_built_in=is_built_in, is_call=is_call)
     if len(found) == 1 and found[0].routine is not None:
         return Match(found[0].routine, found[0], args)
     if is_built_in and (not found or any(one.routine is None for one in found)):
         return None
     raise _no_match(context, node, args, "procedure" if is_call else "function", is_ambiguous=bool(found))
+
+
+def best_routines(
+    context: StatementContext,
+    names: Names,
+    node: syntax.Call,
+    routines: Sequence[tuple[int, Routine]],
+    types: overloads.Types,
+    *,
+    is_built_in: bool,
+    is_call: bool = False,
+) -> list[Candidate]:
+    """The best candidates for the types of a call's arguments, among `routines` and the built-in functions."""
+    labels = [arg.name if isinstance(arg, syntax.NamedArgument) else None for arg in node.args]
+    candidates = list(_built_in_candidates(context, names, node)) if is_built_in and not any(labels) else []
+    for rank, routine in routines:
+        parameters = parameters_of(routine, with_outputs=is_call)
+        if (arranged := overloads.arrangement(parameters, labels, expands=not node.is_variadic)) is not None:
+            declared = [routine_type(context.dictionary, parameter.type) for parameter in parameters]
+            candidates.append(overloads.candidate(routine, rank, declared, *arranged))
+    return overloads.best(context.dictionary, candidates, types)
 
 
 def domain_of(binder: ExpressionBinder, arg: Expr) -> SqlType | None:
@@ -87,8 +102,7 @@ def domain_of(binder: ExpressionBinder, arg: Expr) -> SqlType | None:
     return None
 
 
-def _built_in_candidates(context: StatementContext, node: syntax.Call) -> Iterator[Candidate]:
-    names = context.call_names
+def _built_in_candidates(context: StatementContext, names: Names, node: syntax.Call) -> Iterator[Candidate]:
     searched, count, name = names.searched, len(node.args), bare_name(node.name)
     rank = searched.index("pg_catalog") if "pg_catalog" in searched else -1
     for folder, types, is_variadic in _built_in_signatures(name):
@@ -97,6 +111,8 @@ def _built_in_candidates(context: StatementContext, node: syntax.Call) -> Iterat
         if folder is not None and not names.reaches(folder, node.schema):
             continue
         own = rank if folder is None or folder.version is None else _extension_rank(names, folder, node.schema)
+        if _is_later_aggregate(name, types) and not in_startup_schema():
+            own = len(searched) + 1
         if is_variadic and count >= len(types):
             yield Candidate(None, own, (*types, *types[-1:] * (count - len(types))), (), True)
         elif count == len(types):
@@ -104,6 +120,11 @@ def _built_in_candidates(context: StatementContext, node: syntax.Call) -> Iterat
     for function in context.functions.get(node.name, ()):
         if len(function.args) == count:
             yield Candidate(None, -1, tuple(kind for kind in function.args if isinstance(kind, SqlType)))
+
+
+def _is_later_aggregate(name: str, types: Sequence[SqlType]) -> bool:
+    """Whether PostgreSQL 15 lacks an aggregate. Programs define these themselves, and their calls must mean their own."""
+    return name == "any_value" or (name in ("min", "max") and types[0].name in ("uuid", "bytea", "xid", '"char"'))
 
 
 def _extension_rank(names: Names, folder: Manifest, qualifier: str | None) -> float:

@@ -43,8 +43,12 @@ def find(binder: ExpressionBinder, node: syntax.Operation, *args: Expr) -> Candi
     """The user-defined operator for some operands. The result is None if the rules of built-in operators apply."""
     if not may_apply(binder, node):
         return None
-    found = _best(
-        binder, _names(binder, node), node.name or (node.op,), args, node.overload, is_qualified=bool(node.name)
+    found = best_operators(
+        _names(binder, node),
+        node.name or (node.op,),
+        _types(binder, *args),
+        node.overload,
+        is_qualified=bool(node.name),
     )
     if all(one.routine is None for one in found):
         return None
@@ -57,23 +61,26 @@ def find(binder: ExpressionBinder, node: syntax.Operation, *args: Expr) -> Candi
     return found[0]
 
 
-def _best(
-    binder: ExpressionBinder,
+def _types(binder: ExpressionBinder, *args: Expr) -> overloads.Types:
+    return [domain_of(binder, arg) or arg.type for arg in args]
+
+
+def best_operators(
     names: Names,
     parts: Sequence[str],
-    args: Sequence[Expr],
+    given: overloads.Types,
     overload: str | None = None,
     *,
     is_qualified: bool = False,
 ) -> list[Candidate]:
-    given = [domain_of(binder, arg) or arg.type for arg in args]
+    """The best user-defined and built-in candidates for the types of some operands."""
     listed = names.operators(parts)
     candidates = [
         _candidate(names, one, rank) for rank, one in listed if overload in (None, overload_id(one.signature))
     ]
     if not is_qualified or len(parts) > 1:
-        candidates += _built_in_candidates(names, parts, [arg.type for arg in args])
-    candidates = [one for one in candidates if len(one.types) == len(args)]
+        candidates += _built_in_candidates(names, parts, [kind and base_and_domain(kind)[0] for kind in given])
+    candidates = [one for one in candidates if len(one.types) == len(given)]
     known = next(filter(None, given), None)
     for assumed in (known, base_and_domain(known)[0]) if known and None in given else ():
         if exact := [one for one in candidates if all(kind.name == assumed.name for kind in one.types)]:
@@ -153,7 +160,7 @@ def _names_with(binder: ExpressionBinder, symbol: str) -> Names | None:
 def require_built_in(binder: ExpressionBinder, symbol: str, left: Expr, right: Expr) -> None:
     """Refuse an implied operation for which PostgreSQL would use a user-defined operator."""
     if binder.context.dictionary.routines and (names := _names_with(binder, symbol)):
-        for one in _best(binder, names, (symbol,), [left, right]):
+        for one in best_operators(names, (symbol,), _types(binder, left, right)):
             if one.routine is not None:
                 message = f"the user-defined operator {one.routine} is not supported where the syntax implies it"
                 raise NotSupportedError(message, hint=f"Write {symbol} or {symbol} ANY (...) between single values.")

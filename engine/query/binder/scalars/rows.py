@@ -192,7 +192,8 @@ def in_list(binder: ExpressionBinder, node: syntax.InList) -> Expr:
 
 def compared(binder: ExpressionBinder, node: syntax.Expression, op: str, left: list[Expr], right: list[Expr]) -> Expr:
     """``left op right`` for rows of the same width: the first column that differs decides."""
-    for a, b in zip(left, right, strict=True):
+    is_built_in = isinstance(node, syntax.Operator | syntax.Quantified) and node.in_catalog
+    for a, b in () if is_built_in else zip(left, right, strict=True):
         user_operators.require_built_in(binder, {"==": "=", "!=": "<>"}.get(op, op), a, b)
     if op in ("==", "!="):
         pairs = zip(left, right, strict=True)
