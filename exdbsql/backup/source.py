@@ -98,7 +98,13 @@ class BackupSource:
         """
         snapshot = _Snapshot(self._engine, stack, is_marked=True)
         manifest = replace(self._capture(snapshot, all_nodes=False), dictionary=snapshot.dictionary)
-        return snapshot.mark, manifest.info.created_at, encode(snapshot.records(manifest))
+        version = max(self._version(), EARLIER_VERSIONS[4])  # A detached node can archive below that level.
+        return snapshot.mark, manifest.info.created_at, encode(snapshot.records(manifest), version)
+
+    def _version(self) -> int:
+        """The format that all releases of the cluster's feature level can read."""
+        level = SUPPORTED_LEVEL if self._replication is None else self._replication.node.feature_level
+        return EARLIER_VERSIONS.get(level, VERSION)
 
     def _capture(self, snapshot: _Snapshot, *, all_nodes: bool) -> Manifest:
         if self._replication is None:
@@ -114,8 +120,7 @@ class BackupSource:
             snapshot = _Snapshot(self._engine, stack)
             manifest = self._capture(snapshot, all_nodes=all_nodes)
             yield info_to_bytes(manifest.info)
-            level = SUPPORTED_LEVEL if self._replication is None else self._replication.node.feature_level
-            for piece in _in_pieces(encode(snapshot.records(manifest), EARLIER_VERSIONS.get(level, VERSION))):
+            for piece in _in_pieces(encode(snapshot.records(manifest), self._version())):
                 yield [piece, snapshot.rows_read]
 
 

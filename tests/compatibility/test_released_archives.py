@@ -1,9 +1,11 @@
-"""Archives that release 0.4.0 has written, or continues."""
+"""Archives that release 0.4.0 has written, or reads."""
 
 import pytest
 import released
 
 import exdbsql
+import loopback
+from waiting import eventually
 
 pytestmark = pytest.mark.slow
 
@@ -34,11 +36,31 @@ def test_a_clock_step_is_named(tmp_path):
     assert exdbsql.restore(tmp_path / "archive", tmp_path / "copy").rows == 5
 
 
-def test_a_backup_follows_each_period_under_the_release(tmp_path):
+def test_a_backup_follows_the_upgrade(tmp_path):
     """The release leaves no record of its chain, which may have a hole."""
-    for count in (1, 2):
-        run(tmp_path)
-        max((tmp_path / "archive").glob("commits/*/*/*/*")).unlink()
-        exdbsql.connect(tmp_path / "db", archive=tmp_path / "archive").close()
-        assert exdbsql.restore(tmp_path / "archive", tmp_path / f"copy{count}").rows == count
-    assert len(list(tmp_path.glob("archive/backups/*"))) == 1
+    run(tmp_path)
+    max((tmp_path / "archive").glob("commits/*/*/*/*")).unlink()
+    exdbsql.connect(tmp_path / "db", archive=tmp_path / "archive").close()
+    assert exdbsql.restore(tmp_path / "archive", tmp_path / "copy").rows == 1
+
+
+def test_the_release_restores_what_a_new_node_beside_it_has_archived(tmp_path):
+    cluster, archive = released.MixedCluster(tmp_path / "cluster"), tmp_path / "archive"
+    cluster.commit, cluster.upgraded = released.LEVEL_4_COMMIT, {0}
+    cluster.initialize(loopback.free_ports(6).start, "CREATE TABLE t (n int)", is_disk=True)
+    with (cluster.folder / "node0.toml").open("a") as file:
+        file.write(f"\n[archive]\nurl = '{archive}'\n")
+    try:
+        cluster.start_all()
+        eventually(lambda: any(archive.glob("backups/*/*.backup")))
+        (lost := next(archive.glob("backups/*/*.backup"))).write_bytes(b"")
+        with cluster.connect(0) as con:
+            con.execute("INSERT INTO t VALUES (1)")
+            con.commit()
+            eventually(lambda: set(archive.glob("backups/*/*.backup")) - {lost})
+            con.execute("INSERT INTO t VALUES (2)")
+        assert cluster.terminate(0) == 0
+    finally:
+        cluster.stop()
+    code = "print(exdbsql.restore(*sys.argv[1:]).rows)"
+    assert released.run(code, archive, tmp_path / "copy", commit=cluster.commit) == "2\n"
