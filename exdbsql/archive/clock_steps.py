@@ -22,6 +22,8 @@ from exdbsql.schema.errors import InvalidParameterError
 
 TOLERANCE_US: Final = 1_000_000
 """A smaller step is ignored."""
+_SKEW_US: Final = 120_000_000
+"""A node's clock may be so far ahead of the reader's."""
 _FOLLOWING_OBJECTS: Final = 32
 """So many objects after the time are read in any case. Later ones are read if names or backups indicate a step."""
 _TIED_ENTRIES, _TIED_OBJECTS = 64, 3
@@ -161,6 +163,9 @@ def find_step(own: list[Series], time_us: int, *, is_suspected: bool = False) ->
             is_within_step = hold.lowest_us <= time_us or (hold.has_local_tie and hold.time_us - time_us <= longest_us)
             if is_in_pause or is_within_step:
                 return Step(description, [*scan.passings[:1], hold.first_id, hold.next_id], False)
+    if scan.before_us and time_us <= (now_us := wall_clock_us()) and now_us + _SKEW_US < scan.after_us < NEVER:
+        step = f"from {shown(scan.before_us)} to {shown(scan.after_us)}, which is in the future"
+        return Step(f"the clock of node {own[0].node} stepped {step}", [*scan.passings, None], False)
     return None
 
 

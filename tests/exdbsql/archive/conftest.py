@@ -56,7 +56,7 @@ class Archive:
         try:
             return [self.restored(sql, **moment)]
         except exdbsql.InvalidParameterError as error:
-            if "stepped back" not in error.message:
+            if " stepped " not in error.message:
                 raise
             offered = re.findall(r"--before ([\d:]+)|the end", error.message)
         return [self.restored(sql, **moment | {"to": None, "before": one or None}) for one in offered]

@@ -65,6 +65,14 @@ def test_a_clock_that_was_behind(archive, clock, has_level_5):
     assert archive.choices(to=moment) == [[1], [1, 2]]
 
 
+def test_a_clock_that_is_still_ahead(archive, clock):
+    with archive.connect() as con:
+        archive.write(con, CREATE)
+        clock.offset_s = 2 * HOUR
+        archive.write(con, *inserts(1))
+    assert archive.choices(to=datetime.now(UTC)) == [[], [1]]
+
+
 def test_a_step_after_the_last_commit(archive, clock):
     with archive.connect() as con:
         archive.write(con, CREATE)

@@ -123,15 +123,18 @@ def test_an_upload_costs_one_more_request(archive, monkeypatch):
         assert calls == {"size": 5, "put": 5}
 
 
-def test_a_crash_between_the_two_state_files_is_no_hole(archive):
+@pytest.mark.parametrize(("name", "backups"), [("archive-position", 1), ("archive-chain", 2)])
+def test_an_outdated_state_file_is_no_hole(archive, name, backups):
+    """A crash can leave the first behind, and a period under release 0.4.0 the second."""
     archive.connect().close()
-    former = (path := archive.folder / "db/history/archive-position").read_bytes()
+    former = (path := archive.folder / "db/history" / name).read_bytes()
     with archive.connect() as con:
         archive.write(con, CREATE)
     path.write_bytes(former)
     with archive.connect() as con:
         archive.write(con, INSERT)
-    assert (archive.restored(), len(archive.objects("backups"))) == ([1], 1)
+        assert not archive.status(con).failures
+    assert (archive.restored(), len(archive.objects("backups"))) == ([1], backups)
 
 
 def test_each_key_alone_restores_its_period(archive):
