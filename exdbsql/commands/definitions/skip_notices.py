@@ -2,6 +2,7 @@
 
 from collections.abc import Container, Iterable, Iterator, Sequence
 
+from exdbsql.commands.definitions.difference_warnings import difference_warnings
 from exdbsql.commands.definitions.routine_ddl import routine_notices
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.changes.schema_objects import described_object
@@ -18,6 +19,7 @@ from exdbsql.schema.notices import Notice
 def skip_notices(statement: ddl.DdlStatement, before: Dictionary, after: Dictionary) -> Iterator[Notice]:
     """The notices of a statement that has succeeded, given the session's definitions before and after it."""
     yield from routine_notices(statement, before)
+    yield from difference_warnings(statement, before, after)
     match statement:
         case ddl.CreateTable(table=table, if_not_exists=True):
             yield from _existing_relation(table.name, before)
