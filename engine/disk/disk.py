@@ -12,7 +12,7 @@ import tempfile
 import weakref
 from collections import deque
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from copy import copy
 from functools import cached_property, partial
 from itertools import count
@@ -118,8 +118,8 @@ class Disk:
 
     @cached_property
     def rocks(self) -> Rocks:
-        """The open database."""
-        with self._lock:
+        """The open database. Only its opening awaits `_lock`, because Python 3.11 holds another lock in a property."""
+        with self._lock if self.failure is None else nullcontext():
             if (failure := self.failure) is not None:
                 raise failure.again()
             try:
@@ -171,7 +171,6 @@ class Disk:
         self._remove.detach()
         self._remove_when_unused(self._rocks)
         self.ranges.capacity = self.memory_bytes // 8
-        # Before Python 3.12, a thread that computes `rocks` holds a lock of the property while it awaits `_lock`.
         self.rocks, self.is_open = self._rocks, True
         atexit.register(self._close_at_exit)  # no thread may be inside RocksDB when the interpreter ends
         for ticker in self._tickers:

@@ -28,8 +28,9 @@ from exdbsql.engine.log.wal import NODE_FORMAT, LogReader
 from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files.faults import DAMAGE, classify
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.sqlstate import DISK_FULL, IO_ERROR, UNDEFINED_FILE
+from exdbsql.schema.sqlstate import UNDEFINED_FILE
 
 
 class Salvaged(NamedTuple):
@@ -81,7 +82,7 @@ def salvage(path: PathName, file: PathName, progress: Progress | None = None) ->
                         engine.mend()
                     return Salvaged(back_up(engine, schema, file, progress), failure, omitted, losses)
             # A full or failing disk says nothing about the record.
-            if failure is not None or cursor.done is None or error.sqlstate in (DISK_FULL, IO_ERROR):
+            if failure is not None or cursor.done is None or classify(error) not in (None, *DAMAGE):
                 raise error
             cursor, failure = _Cursor(cursor.done), error.message
 
