@@ -36,30 +36,34 @@ NO_DDL: Final = Ddl(lambda: [b"", b"", (), ()], {})
 
 
 class TableChanges(NamedTuple):
-    """The writes of a large commit to a table, in a form that later commits do not change. See `size_of`."""
+    """The writes of a large commit to a table, in a form that later commits do not change."""
 
     store: StoredTable
     name: str
     batches: Iterable[Batch]
-    size: int
     origins: Mapping[Key, Any] | None = None
+    size: int = 0
+    """For a large exchange, the result of `size_of`."""
 
 
 def frozen(store: StoredTable, writes: Writes) -> TableChanges:
     """Preserve writes before they are applied, because their table may take them over."""
     kept = writes.frozen() if type(writes) is SpilledWrites else dict(writes)
-    return TableChanges(store, store.name, _batches(kept), size_of(store, kept), getattr(writes, "origins", None))
+    return TableChanges(store, store.name, _batches(kept), getattr(writes, "origins", None))
 
 
 def size_of(store: StoredTable, writes: Writes) -> int:
-    """Estimate the bytes of some writes. The result is at least the number of changes that the stream makes of them."""
+    """Estimate the bytes of some writes. Recovery gets the same result.
+
+    It is at least the number of changes that the stream makes of them.
+    """
     if type(writes) is SpilledWrites:
         size = writes.size
     elif store.definition.id in EVENT_TABLES:  # One event can have many changes, so a sample would not do.
         size = sum(len(row[-1]) for row in writes.values() if row)
     else:
         step = len(writes) // _SAMPLED_ROWS + 1
-        size = step * sum(len(pack(row)) for row in islice(writes.values(), 0, None, step))
+        size = step * len(pack([*islice(writes.values(), 0, None, step)]))
     return size + _KEY_BYTES * len(writes)
 
 
@@ -70,8 +74,8 @@ def _batches(writes: Writes) -> Iterator[Batch]:
             yield some, list(islice(rows, SMALL_ROWS)), ()
 
 
-def small_commit(changes: LoggedChanges) -> list[Any] | None:
-    """Return the fields of a `Commit` from `ddl` on, or None if it is large. It has no DDL, and is not applied yet."""
+def small_commit(head: list[Any], changes: LoggedChanges) -> bytes | None:
+    """Encode a commit without DDL before it is applied, or return None if it is large."""
     tables, parts, room = [], [], SMALL_ROWS
     for store, writes in changes:
         room -= (count := len(writes))
@@ -81,13 +85,13 @@ def small_commit(changes: LoggedChanges) -> list[Any] | None:
         old = [store.newest(keys[0])] if count == 1 else store.get_many(keys, NEWEST)
         tables.append(_counted([table_id, store.name, 0, 0, 0], rows, old))
         parts.append((table_id, keys, rows, old, _origins(getattr(writes, "origins", None), keys), ()))
-    return [*NO_DDL.encode(), tables, pack(parts)]
+    return framed(COMMIT, pack([*head, *NO_DDL.encode(), tables, pack(parts)]))
 
 
 def large_commit(head: list[Any], ddl: Ddl, changes: Iterable[TableChanges], snapshot: int) -> Iterator[bytes]:
     """Yield the frames of the commit that follows `snapshot`."""
     tables = []
-    for store, name, batches, _, origins in changes:
+    for store, name, batches, origins, _ in changes:
         table_id, old_rows, step = store.definition.id, ddl.old_rows.get(store, store.get_many), 1
         tables.append(counts := [table_id, name, 0, 0, 0])
         for batch in batches:

@@ -22,13 +22,23 @@ import os
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
+from itertools import starmap
 from pathlib import Path
 from time import monotonic
 from typing import Any, Final, Protocol, TypeAlias
 from weakref import proxy
 
-from exdbsql.engine.history.encoding import NO_DDL, SMALL_ROWS, Ddl, TableChanges, frozen, large_commit, small_commit
-from exdbsql.engine.history.records import COMMIT, Position, framed
+from exdbsql.engine.history.encoding import (
+    NO_DDL,
+    SMALL_ROWS,
+    Ddl,
+    TableChanges,
+    frozen,
+    large_commit,
+    size_of,
+    small_commit,
+)
+from exdbsql.engine.history.records import Position
 from exdbsql.engine.history.segments import Mark, Segment, SegmentFiles
 from exdbsql.engine.history.weights import LSN_SHIFT, LogWeights, Weights
 from exdbsql.engine.history.writer import MOST_QUEUED_BYTES, Item, Owner, Writer
@@ -344,14 +354,12 @@ class History:
 
     def _item(self, mark: Mark, head: list[Any], changes: LoggedChanges, incoming: Sequence[TableChanges]) -> Item:
         database = self._database
-        if self._ddl is NO_DDL and not (incoming or self._replayed_head) and (rest := small_commit(changes)):
-            mark = self._weighed(mark, head, len(rest[-1]))
-            frame = framed(COMMIT, pack(head + rest))
+        size = 0 if self._ddl is NO_DDL else len(database.dictionary.tables)  # DDL may truncate each table.
+        size += sum(one.size for one in incoming) if incoming else sum(starmap(size_of, changes))
+        mark = self._weighed(mark, head, size)
+        if self._ddl is NO_DDL and not (incoming or self._replayed_head) and (frame := small_commit(head, changes)):
             return Item(mark, database.dictionary, (frame,), len(frame))
-        tables = incoming or [frozen(*one) for one in changes]
-        most_truncations = 0 if self._ddl is NO_DDL else len(database.dictionary.tables)
-        mark = self._weighed(mark, head, sum(one.size for one in tables) + most_truncations)
-        reader = database.begin(read_only=True)
+        tables, reader = incoming or [frozen(*one) for one in changes], database.begin(read_only=True)
         frames = large_commit(head, self._ddl, tables, reader.snapshot)
         size = min(_LEAST_BYTES + _ROW_BYTES * sum(len(writes) for _, writes in changes), _MOST_BYTES)
         return Item(mark, database.dictionary, frames, size, reader.end)

@@ -7,7 +7,7 @@ plus all weights so far. Below level 5 that sum is 0, so the positions that were
 The cluster's weights count the bytes of the replicated log, which all nodes receive alike. Each change takes at least
 one of them. The sum is part of the replicated state, and the rule is part of the protocol.
 
-A node's own weights estimate the bytes of its history, and begin at 0 in each run.
+A node's own weights estimate the bytes of the rows that it commits, and begin at 0 in each run.
 """
 
 from bisect import bisect_right

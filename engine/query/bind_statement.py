@@ -34,7 +34,7 @@ def bind_statement(tree: syntax.Statement, context: StatementContext, statistics
     """The bound and optimised statement. Raises RecursionError if it is nested too deeply; see `nesting.deeply`."""
     if isinstance(tree, syntax.ProcedureCall):
         inputs = _procedure_call(tree.call, context)
-        return _noting_large_objects(BoundStatement("call", query=inputs, columns=output_columns(inputs)))
+        return _noting_system_tables(BoundStatement("call", query=inputs, columns=output_columns(inputs)))
     parts = [cte.statement for cte in tree.with_.tables] if tree.with_ else []
     if isinstance(tree, syntax.Query) and not any(isinstance(part, syntax.Change) for part in parts):
         results = () if context.variables is None else context.variables.results
@@ -52,7 +52,7 @@ def bind_statement(tree: syntax.Statement, context: StatementContext, statistics
     if context.is_isolated:
         require_isolated(evaluated_parts(bound))
     bound.setting_changes = setting_changes(bound, context.dictionary)
-    return _noting_large_objects(bound)
+    return _noting_system_tables(bound)
 
 
 def planned_query(plan: Plan, context: StatementContext, statistics: DatabaseStatistics) -> Plan:
@@ -60,7 +60,7 @@ def planned_query(plan: Plan, context: StatementContext, statistics: DatabaseSta
     return optimise(_flattened(collate_statement(context, plan), context, statistics), statistics)
 
 
-def _noting_large_objects(bound: BoundStatement) -> BoundStatement:
+def _noting_system_tables(bound: BoundStatement) -> BoundStatement:
     return replace(bound, uses_system_tables=True) if uses_system_tables(evaluated_parts(bound)) else bound
 
 

@@ -103,7 +103,10 @@ class Installation:
         merges = [(one.store, one.final_knowledge(), one.floor, (), one.conflicts) for one in self._tables]
         incoming = [
             TableChanges(
-                one.store, one.store.name, _batches(one.frozen(), self._new_dots(one)), size_of(one.store, one.writes)
+                one.store,
+                one.store.name,
+                _batches(one.frozen(), self._new_dots(one)),
+                size=size_of(one.store, one.writes),
             )
             for one in self._tables
         ]

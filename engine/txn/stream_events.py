@@ -1,11 +1,11 @@
 """Collects the *events* of a transaction: what the change stream must send beside its net changes.
 
-    ["rows", table, shape, keys, rows]          *transient* rows, which the transaction has inserted and then deleted
-    ["definitions", tables, dictionary]         the definitions for the earlier events of tables that DDL has changed
-    ["message", database, keys, prefix, data]   a logical message
+    ["rows", place, table, shape, keys, rows]    *transient* rows, which the transaction has inserted and then deleted
+    ["definitions", tables, dictionary]          the definitions for the earlier events of tables that DDL has changed
+    ["message", place, database, prefix, data]   a logical message
 
-A table is given by its ID, or by its name if the transaction has created it. A message has the number of keys that were
-written before it, or None if it is not transactional.
+A table is given by its ID, or by its name if the transaction has created it. The *place* estimates how many net changes
+precede the event. It is None for a message that is not transactional.
 
 Events are written as rows of a system table, and only while a slot follows their database. They therefore roll back,
 spill and replicate like other writes. The history records these rows, and no table stores them.
@@ -15,8 +15,9 @@ events are therefore encrypted with a key of their transaction. Its last entry h
 """
 
 import secrets
+from collections import Counter
 from collections.abc import Mapping
-from itertools import count
+from itertools import count, islice
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -41,6 +42,7 @@ if TYPE_CHECKING:
 KEY_BYTES: Final = 16
 _EVENT_BYTES: Final = 64 << 10
 _EVENT_ROWS: Final = 256
+_SEARCHED_PER_ROW: Final = 50
 
 
 class Events:
@@ -50,6 +52,7 @@ class Events:
         key: encrypts the replicated events.
         ids: the keys of the rows. They begin at random, so that no two transactions conflict on them.
         tables: those whose transient rows follow the present definitions.
+        transient_counts: the numbers of transient rows, by whether they are for the slots of the node.
         reads: the unique values of transient rows, unless locks protect them. See `check_transient_values`.
         snapshot: the snapshot at the first event.
     """
@@ -57,6 +60,7 @@ class Events:
     def __init__(self, snapshot: int) -> None:
         self.key, self.ids = secrets.token_bytes(KEY_BYTES), count(secrets.randbits(62))
         self.tables: set[int | str] = set()
+        self.transient_counts = Counter[bool]()
         self.reads: ReadSet = {}
         self.snapshot = snapshot
 
@@ -88,18 +92,23 @@ def _write(txn: "Transaction", data: bytes, *, of_node: bool) -> None:
     txn.write(store, {number: (number, data if of_node else encrypt(events.key, data))})
 
 
-def note_message(
-    txn: "Transaction", database: str, prefix: str, data: bytes, *, is_transactional: bool, of_node: bool
-) -> None:
-    """Add a logical message. As in PostgreSQL, a read-only transaction may have one."""
-    keys = sum(
+def _place(txn: "Transaction", *, of_node: bool) -> int:
+    written = sum(
         len(overlay.writes)
         for store, overlay in txn.by_table.items()
         if is_publishable(store.definition) and _is_of_node(txn, store.definition) == of_node
     )
+    return written - _events_of(txn).transient_counts[of_node]
+
+
+def note_message(
+    txn: "Transaction", database: str, prefix: str, data: bytes, *, is_transactional: bool, of_node: bool
+) -> None:
+    """Add a logical message. As in PostgreSQL, a read-only transaction may have one."""
+    place = _place(txn, of_node=of_node) if is_transactional else None
     was_read_only, txn.is_read_only = txn.is_read_only, False
     try:
-        _write(txn, pack(["message", database, keys if is_transactional else None, prefix, data]), of_node=of_node)
+        _write(txn, pack(["message", place, database, prefix, data]), of_node=of_node)
     finally:
         txn.is_read_only = was_read_only
 
@@ -112,16 +121,28 @@ def note_deletions(txn: "Transaction", overlay: Overlay, writes: Mapping[Key, Ro
         return
     if not is_streamed(txn, split_name(table.name)[0], of_node=_is_of_node(txn, table)):
         return
-    origins, committed = txn.origins.get(store, {}), _committed_rows(txn, store)
-    transient = [
-        (key, row)
-        for key, row in own.items()
-        if row is not None and ((origin := origins.get(key, key)) is None or committed.newest(origin) is None)
-    ]
-    for at in range(0, len(transient), _EVENT_ROWS):
-        _write_rows(txn, store, transient[at : at + _EVENT_ROWS])
-    if transient and not txn.takes_locks and store.is_committed:
-        _note_values(txn, store, [row for _, row in transient])
+    committed, transient = _committed_rows(txn, store), {}
+    origins = txn.origins.get(store) or txn.origins.get(committed, {})
+    for key, row in own.items():
+        if row is not None and ((origin := origins.get(key, key)) is None or committed.newest(origin) is None):
+            transient[key] = row
+    if moved := [key for key in own if origins.get(key) is not None]:  # A later row with such a key is new.
+        txn.replace_origins(store, dict.fromkeys(moved))
+    if transient:
+        _events_of(txn).transient_counts[_is_of_node(txn, table)] += len(transient)
+        items = _in_written_order(overlay, transient)
+        for at in range(0, len(items), _EVENT_ROWS):
+            _write_rows(txn, store, items[at : at + _EVENT_ROWS])
+        if not txn.takes_locks and txn.is_shared(store):
+            _note_values(txn, store, [*transient.values()])
+
+
+def _in_written_order(overlay: Overlay, rows: dict[Key, Row]) -> list[tuple[Key, Row]]:
+    """A DELETE can find its rows in any order. The search for their places covers only the latest writes."""
+    if len(rows) == 1 or not isinstance(overlay.writes, dict):
+        return [*rows.items()]
+    places = dict(zip(islice(reversed(overlay.writes), _SEARCHED_PER_ROW * len(rows)), count(0, -1)))
+    return sorted(rows.items(), key=lambda item: places.get(item[0], -len(places)))
 
 
 def _committed_rows(txn: "Transaction", store: StoredTable) -> StoredTable:
@@ -132,14 +153,15 @@ def _committed_rows(txn: "Transaction", store: StoredTable) -> StoredTable:
 
 def _write_rows(txn: "Transaction", store: StoredTable, items: list[tuple[Key, Row]]) -> None:
     table = store.definition.id if txn.is_shared(store) else store.name
-    data = pack(["rows", table, store.shape, *zip(*items, strict=True)])
+    of_node = _is_of_node(txn, store.definition)
+    data = pack(["rows", _place(txn, of_node=of_node), table, store.shape, *zip(*items, strict=True)])
     if len(data) > _EVENT_BYTES and len(items) > 1:
         step = max(len(items) * _EVENT_BYTES // len(data), 1)
         for at in range(0, len(items), step):
             _write_rows(txn, store, items[at : at + step])
     else:
         _events_of(txn).tables.add(table)
-        _write(txn, data, of_node=_is_of_node(txn, store.definition))
+        _write(txn, data, of_node=of_node)
 
 
 def note_definitions(txn: "Transaction", events: Events, before: Dictionary) -> None:
@@ -157,12 +179,15 @@ def note_definitions(txn: "Transaction", events: Events, before: Dictionary) -> 
 
 
 def _note_values(txn: "Transaction", store: StoredTable, rows: list[Row]) -> None:
+    """A read set cannot name the values of a private table, and must not show any to a confined site."""
+    (committed,) = txn.committed_tables([store])
+    lists_values = committed is store and not (store.kind is REPLICATED and txn.below.access.admissions)
     for index in (*store.unique_indexes, *store.exclusions):
         values: set[Any] = {value for value in map(index.value_of, rows) if not index.is_null(value)}
         if not values or any(key.name == index.name for key in store.deferrable_keys):
             continue
-        reads = _events_of(txn).reads.setdefault(store, TableReads())
-        if reads.whole or not index.unique or reads.number + len(values) > MAX_GUARDED:
+        reads = _events_of(txn).reads.setdefault(committed, TableReads())
+        if reads.whole or not (lists_values and index.unique) or reads.number + len(values) > MAX_GUARDED:
             reads.read_all()
             return
         known = reads.values.setdefault(index, set())

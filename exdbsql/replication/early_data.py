@@ -189,6 +189,8 @@ class EarlyData:
         """Send the new rows if there are enough. After a network error, the commit carries all rows."""
         if transaction.catalog is not None:
             return
+        if transaction._database.history.followed and transaction.below.access.admissions:
+            return  # The rows may turn out to be transient, and a confined site must not get those (R21).
         sent = self._sent.get(transaction)
         if sent is not None and sent.data_bytes >= SENT_BYTES:
             return

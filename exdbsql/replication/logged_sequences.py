@@ -13,6 +13,7 @@ from typing import Any, Final
 from exdbsql.cluster.state_machine import Part, Reservation
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.sequences import UNUSED, Position, SequenceValues
+from exdbsql.replication.event_keys import split_event_key
 from exdbsql.replication.ranges.grants import RANGES, RangeRequest, grant, note_reset, read_request
 from exdbsql.schema.errors import Error, ProgrammingError, ProtocolError
 from exdbsql.schema.model.changed_objects import changed_sequences
@@ -87,7 +88,7 @@ class ReplicatedSequences:
 
     def may_change(self, command: bytes) -> bool:
         """Whether a command is anything but a plain transaction."""
-        return not command.startswith(b"T")
+        return not split_event_key(command)[1].startswith(b"T")
 
 
 def _after(reservation: Reservation, used: int) -> Position:

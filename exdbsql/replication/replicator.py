@@ -57,6 +57,7 @@ from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.replication import commit_ids, early_data, large_rows
 from exdbsql.replication.detachment import Detachment, KeptTables
 from exdbsql.replication.discarded_rows import DiscardedRows, report_losses, saved_scripts
+from exdbsql.replication.event_keys import with_event_key
 from exdbsql.replication.history_copies import HistoryCopies
 from exdbsql.replication.in_doubt_reads import reads_to_wire
 from exdbsql.replication.in_doubt_recovery import InDoubtRecovery
@@ -77,7 +78,6 @@ from exdbsql.replication.state_machine import (
     closing_command,
     staged_command,
     transaction_command,
-    with_event_key,
     with_notifications,
 )
 from exdbsql.replication.unshipped_rows import Receivers

@@ -8,11 +8,12 @@ import msgpack
 from exdbsql.cluster.core.confinement import Confinement
 from exdbsql.cluster.replica.lock_epochs import split_epoch
 from exdbsql.engine.database import Database as Engine
+from exdbsql.replication.event_keys import split_event_key, with_event_key
 from exdbsql.replication.node_local_writes import OWN_PART, command_in
 from exdbsql.replication.ranges.grants import RANGES, RangeRequest, read_request, upcoming_of
 from exdbsql.replication.ranges.sizes import RangedSequences
 from exdbsql.replication.stages import Stage
-from exdbsql.replication.state_machine import EVENT_KEY, EVENT_KEY_END, has_verifier, without_notifications
+from exdbsql.replication.state_machine import has_verifier, without_notifications
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.admissions import Admission
 from exdbsql.schema.types import codec
@@ -62,8 +63,9 @@ class SiteCommands(Confinement):
 
     def redact(self, command: bytes) -> bytes:
         """Remove the notifications and the key of the events, because both can hold the rows of other sites."""
-        if command.startswith(EVENT_KEY):
-            return EVENT_KEY.ljust(EVENT_KEY_END, b"\0") + self.redact(command[EVENT_KEY_END:])
+        key, command = split_event_key(command)
+        if key:
+            return with_event_key(bytes(len(key)), self.redact(command))
         inner = command_in(command) if command.startswith(OWN_PART) else command
         shown = without_notifications(inner)
         return command if shown is inner else command[: -len(inner)] + shown

@@ -19,7 +19,7 @@ A command is the byte "T" followed by a token and a write set, or one of these m
 
 :mod:`exdbsql.replication.node_local_writes` adds a prefix if the commit has durable node-local writes.
 :mod:`exdbsql.replication.stages` has the commands that begin with "S".
-The byte "K" and a key precede all else if the commit has events (:mod:`exdbsql.engine.txn.stream_events`).
+:mod:`exdbsql.replication.event_keys` adds a prefix if the commit has events for the change stream.
 """
 
 import itertools
@@ -48,12 +48,12 @@ from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.ddl_parts import with_parts, without_parts
 from exdbsql.engine.txn.history_summary import TABLE_BYTES
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
-from exdbsql.engine.txn.stream_events import KEY_BYTES
 from exdbsql.engine.txn.system import commands as system_commands
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.replication import commit_ids, early_data, logged_sequences, rehearsals
 from exdbsql.replication.backup_marks import MARK, BackupMarks
 from exdbsql.replication.detachment import KeptTables
+from exdbsql.replication.event_keys import EVENT_KEY, split_event_key
 from exdbsql.replication.incoming_state import IncomingState
 from exdbsql.replication.large_rows import ROW_PIECES, in_pieces
 from exdbsql.replication.lost_rows import rewrite_damaged
@@ -81,8 +81,6 @@ from exdbsql.schema.types import codec
 CLOSE: Final = "close"
 _TRANSACTION: Final = b"T"
 _HEAD_BYTES: Final = 1 + commit_ids.NAME_BYTES
-EVENT_KEY: Final = b"K"
-EVENT_KEY_END: Final = 1 + KEY_BYTES
 _RESOLVED: Final = "resolved"
 _STAGED: Final = "staged"
 _NOTIFY: Final = "notify"
@@ -244,9 +242,9 @@ class ReplicatedStateMachine:
                     self._local_write_tokens.add(origin.node_id, origin.incarnation, command)
                 return outcome
             if command[:1] == EVENT_KEY:
-                self._engine.history.event_key = command[1:EVENT_KEY_END]
+                self._engine.history.event_key, rest = split_event_key(command)
                 try:
-                    return self._apply(index, origin, command[EVENT_KEY_END:])
+                    return self._apply(index, origin, rest)
                 finally:
                     self._engine.history.event_key = b""
             if command[:1] == STAGING:
@@ -405,8 +403,7 @@ class ReplicatedStateMachine:
 
     def is_brief(self, command: bytes) -> bool:
         """Whether a command takes time only in proportion to its size. DDL and staged commits do not."""
-        if command.startswith(EVENT_KEY):
-            return self.is_brief(command[EVENT_KEY_END:])
+        _, command = split_event_key(command)
         is_plain = command.startswith(_TRANSACTION) or command.startswith(_BRIEF_KINDS, 1)
         return is_plain and not self._engine.placement.is_moving
 
@@ -552,12 +549,11 @@ def has_verifier(command: bytes) -> bool:
 
     Rows and notifications do not count, except in a slice of a long command or row.
     """
+    _, command = split_event_key(command)
     if command.startswith(_TRANSACTION) or not contains_verifier(command):
         return False
     if command.startswith(OWN_PART):
         return has_verifier(command_in(command))
-    if command.startswith(EVENT_KEY):
-        return has_verifier(command[EVENT_KEY_END:])
     with suppress(ProtocolError):
         match codec.unpack(command.removeprefix(STAGING)):
             case [str(kind), _, int(), bytes(part)] if kind == PART:
@@ -569,11 +565,6 @@ def has_verifier(command: bytes) -> bool:
             case [early_data.PART | early_data.COMMIT, *_]:
                 return False
     return True
-
-
-def with_event_key(key: bytes, command: bytes) -> bytes:
-    """Add the key of its events to the complete command of a transaction."""
-    return EVENT_KEY + key + command
 
 
 def with_notifications(sent: Sent, command: bytes) -> bytes:

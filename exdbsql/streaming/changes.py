@@ -4,17 +4,23 @@
 2. An update that takes a unique value follows the update that frees it.
 3. In a cycle of such updates, one row is deleted first and inserted last.
 4. So are the rows with new values in an EXCLUDE constraint, if there are several.
-5. A transient row (:mod:`.events`) is inserted and at once deleted, in its place among the inserts.
-6. If a row that the commit leaves may collide with a transient one, all transient rows precede the inserts instead.
-   An updated row that may collide is deleted before them, and inserted after them.
+5. Events (:mod:`.events`) keep their order, and each comes at its place among the other changes.
+6. A transient row is inserted and at once deleted. It waits for the deletes and updates, which may free its values.
+7. If a row that the commit leaves may collide with a transient one, all transient rows precede the inserts. An updated
+   row that may collide is deleted before them, and inserted after them.
 
-The order depends only on the changes that the slot follows, so it is the same on every node.
+The order determines the LSNs, so it is part of the protocol: a consumer that resumes on a node with another order would
+skip the wrong changes. It depends only on the tables that the slot follows.
+
 A large commit is read once for each step, and the waiting updates are on disk.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
-from typing import Any, Final
+from itertools import chain
+from math import inf
+from typing import Any, Final, NamedTuple
+from zlib import crc32
 
 from exdbsql.engine.disk.key_space import Spaces
 from exdbsql.engine.disk.spilled_map import SpilledMap
@@ -25,6 +31,7 @@ from exdbsql.engine.mvcc.tables.index import OUTSIDE
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexDef, Table
+from exdbsql.schema.structures.copies import replace
 
 SMALL_BYTES: Final = 256 * 1024
 """A larger commit is ordered on disk."""
@@ -42,31 +49,37 @@ class Constraints:
         self.table, self._dictionary = table, dictionary
 
     @cached_property
-    def _indexes(self) -> list[tuple[IndexDef, Callable[[Row], Any]]]:
+    def _indexes(self) -> list[tuple[int, IndexDef, Callable[[Row], Any]]]:
+        """The number of an index stays the same when DDL renames it, or adds or drops others."""
         table = self.table
         indexes = [one for one in self._dictionary.indexes_of(table.name) if one.unique or one.exclusion]
         for key in table.uniques:
-            indexes.append(
-                IndexDef(key.name, table.name, table.key_parts(key), nulls_not_distinct=key.nulls_not_distinct)
+            indexes.append(IndexDef("", table.name, table.key_parts(key), nulls_not_distinct=key.nulls_not_distinct))
+        return [
+            (
+                crc32(repr(replace(one, name="", table="")).encode()),
+                one,
+                compiler().index_function(table, one, self._dictionary).value_of,
             )
-        return [(one, compiler().index_function(table, one, self._dictionary).value_of) for one in indexes]
+            for one in indexes
+        ]
 
     def values(self, row: Row, *, excluding: bool = False) -> list[Any]:
         """Those in unique indexes other than the primary key, or else those in EXCLUDE constraints."""
         values = []
-        for index, value_of in self._indexes:
+        for number, index, value_of in self._indexes:
             try:
                 value = value_of(row) if bool(index.exclusion) == excluding else OUTSIDE
             except Error:  # The row is older than the index.
                 continue
             parts: Any = value if len(index.columns) > 1 else (value,)
             if value is not OUTSIDE and (index.nulls_not_distinct or None not in parts):
-                values.append((self.table.id, index.name, value))
+                values.append((self.table.id, number, value))
         return values
 
-    def claims(self, row: Row) -> list[Any]:
-        """Two rows with different primary keys can only collide if they share one of these."""
-        return [*self.values(row), *(value[:2] for value in self.values(row, excluding=True))]
+    def claims(self, key: Key, row: Row) -> list[Any]:
+        """Two rows can collide only if they share one of these."""
+        return [(self.table.id, -1, key), *self.values(row), *(value[:2] for value in self.values(row, excluding=True))]
 
     def differ(self, old: Row, new: Row, *, excluding: bool = False) -> bool:
         """Whether an update changes the `values`."""
@@ -75,16 +88,35 @@ class Constraints:
 
 Change = tuple[Any, str, Any, Any]
 """The `Constraints` of a table, an action, the old row and the new row. Each half of a divided update lacks one row."""
-Transient = tuple[Constraints, Sequence[Key], Sequence[Row]]
-"""Some transient rows of one table, with their keys."""
 
 
-def ordered(
-    commit: Commit, tables: Mapping[int, Constraints], disk: Spaces, transient: Callable[[], Iterable[Transient]] | None
-) -> Iterator[Change | None]:
-    """The changes of these tables. None marks a point where long work may pause."""
+class TransientRows(NamedTuple):
+    """Rows of one table. `place` is the number of net changes that should precede an event."""
+
+    place: int
+    table: Constraints
+    keys: Sequence[Key]
+    rows: Sequence[Row]
+
+
+class LogicalMessage(NamedTuple):
+    """The arguments of ``pg_logical_emit_message``."""
+
+    place: int
+    is_transactional: bool
+    prefix: str
+    data: bytes
+
+
+Event = TransientRows | LogicalMessage
+Item = Change | LogicalMessage | None
+"""None marks a point where long work may pause."""
+
+
+def ordered(commit: Commit, tables: Mapping[int, Constraints], disk: Spaces, events: Iterable[Event]) -> Iterator[Item]:
+    """The changes of these tables, with the events. Those are read twice, and must be false if there are none."""
     counts = [one[2:] for one in commit.tables if one[0] in tables]
-    if transient is None and all(inserts + updates <= 1 and not deletes for inserts, updates, deletes in counts):
+    if not events and all(inserts + updates <= 1 and not deletes for inserts, updates, deletes in counts):
         return (  # No two changes can collide, so the tables keep the order in which they were written.
             (tables[part.table_id], "insert" if old is None else "update", old, new)
             for part in commit.parts()
@@ -93,15 +125,38 @@ def ordered(
             if new is not None
         )
     if commit.end - commit.start > SMALL_BYTES:
-        return _Ordering(commit.parts, tables, lambda: SpilledMap(disk), transient, bool(commit.ddl)).changes()
+        return _Ordering(commit.parts, tables, lambda: SpilledMap(disk)).changes(events)
     parts = list(commit.parts())
-    return _Ordering(lambda: parts, tables, dict, transient, bool(commit.ddl)).changes()
+    return _Ordering(lambda: parts, tables, dict).changes(events)
 
 
-def _inserted_and_deleted(table: Constraints, rows: Iterable[Row]) -> Iterator[Change]:
-    for row in rows:
-        yield table, "insert", None, row
-        yield table, "delete", row, None
+class _Interleaving:
+    """Puts the events of a commit between its net changes (rules 5 and 6)."""
+
+    def __init__(self, events: Iterable[Event]) -> None:
+        self._events, self._sent_changes, self._sent_events = iter(events), 0, 0
+        self._next = next(self._events, None)
+
+    def among(self, changes: Iterable[Change | None], *, with_rows: bool) -> Iterator[Item]:
+        """Yield some changes, each after the events that are due."""
+        for change in changes:
+            while change and (event := self._next) and event.place <= self._sent_changes:
+                if isinstance(event, TransientRows) and not with_rows:
+                    break
+                yield from self.through(self._sent_events + 1)
+            self._sent_changes += change is not None
+            yield change
+
+    def through(self, count: float) -> Iterator[Item]:
+        """Yield those of the first `count` events that have not been sent."""
+        while self._sent_events < count and (event := self._next):
+            self._next, self._sent_events = next(self._events, None), self._sent_events + 1
+            if isinstance(event, LogicalMessage):
+                yield event
+            else:
+                for row in event.rows:
+                    yield event.table, "insert", None, row
+                    yield event.table, "delete", row, None
 
 
 class _Ordering:
@@ -112,8 +167,6 @@ class _Ordering:
         parts: Callable[[], Iterable[Part]],
         tables: Mapping[int, Constraints],
         new_map: Callable[[], SpilledMap | dict[Any, Any]],
-        transient: Callable[[], Iterable[Transient]] | None,
-        has_ddl: bool,
     ) -> None:
         self._parts, self._tables = parts, tables
         self._moved = new_map()
@@ -121,34 +174,23 @@ class _Ordering:
         self._updates, self._holders, self._states = new_map(), new_map(), new_map()
         """The waiting updates by number, their numbers by old value, and the state and the dependant of each."""
         self._count = 0
-        self._read_transient, self._may_collide = transient, has_ddl  # DDL may have removed the keys from the parts.
-        self._transient, self._repeats, self._transient_values = new_map(), new_map(), new_map()
-        """The transient rows by table, key and number, their count by table and key, and their unique values."""
+        self._claims, self._may_collide = new_map(), False
+        """The claims of the transient rows, and whether rule 7 applies."""
 
-    def changes(self) -> Iterator[Change | None]:
-        if self._read_transient is not None:
-            yield from self._index_transient(self._read_transient())
-        for step in self._find_moves, self._deletes, self._free_updates:
-            yield from self._each_part(step)
-        yield from self._waiting_updates()
-        for table, _, rows in self._read_transient() if self._read_transient and self._may_collide else ():
-            yield from _inserted_and_deleted(table, rows)
-        yield from self._reinserts()
-        yield from self._each_part(self._inserts)
-
-    def _index_transient(self, batches: Iterable[Transient]) -> Iterator[None]:
-        for table, keys, rows in batches:
-            for key, row in zip(keys, rows, strict=True):
-                number = self._repeats.get(place := (table.table.id, key), 0)
-                self._repeats.update([(place, number + 1)])
-                self._transient.update([((*place, number), row)])
-            self._transient_values.update((value, ()) for row in rows for value in table.claims(row))
+    def changes(self, events: Iterable[Event]) -> Iterator[Item]:
+        last_transient = 0
+        for number, event in enumerate(events, 1):
+            if isinstance(event, TransientRows):
+                claims = chain.from_iterable(map(event.table.claims, event.keys, event.rows))
+                self._claims.update((claim, ()) for claim in claims)
+                last_transient = number
             yield None
-
-    def _collides(self, table: Constraints, key: Key, old: Row | None, new: Row) -> bool:
-        """Rule 6. An insert with the same key needs no such care, because it follows the transient rows of that key."""
-        has_key = old is not None and (table.table.id, key) in self._repeats
-        return has_key or any(value in self._transient_values for value in table.claims(new))
+        steps, merged = (self._find_moves, self._deletes, self._free_updates), _Interleaving(events)
+        yield from merged.among(chain(*map(self._each_part, steps), self._waiting_updates()), with_rows=False)
+        if self._may_collide:
+            yield from merged.through(last_transient)
+        yield from merged.among(chain(self._reinserts(), self._each_part(self._inserts)), with_rows=True)
+        yield from merged.through(inf)
 
     def _each_part(self, step: Callable[[Constraints, Part], Iterable[Change]]) -> Iterator[Change | None]:
         for part in self._parts():
@@ -171,27 +213,18 @@ class _Ordering:
                 else:
                     yield table, "delete", old, None
 
-    def _written(self, part: Part) -> Iterator[tuple[Key, Row | None, Row | None]]:
+    def _written(self, part: Part) -> Iterator[tuple[Key, Row | None, Row]]:
         for key, old, new in zip(part.keys, part.old, part.rows, strict=True):
-            if old is None and new is not None and key in part.origins:
-                yield key, self._moved.get((part.table_id, part.origins[key]), ()) or None, new
-            else:
-                yield key, old, new
+            if new is not None:
+                is_moved = old is None and key in part.origins
+                yield key, (self._moved.get((part.table_id, part.origins[key]), ()) or None) if is_moved else old, new
 
     def _inserts(self, table: Constraints, part: Part) -> Iterator[Change]:
-        has_transient = self._repeats and not self._may_collide
-        for key, old, new in self._written(part):
-            if has_transient:
-                places = ((part.table_id, key, number) for number in range(self._repeats.get((part.table_id, key), 0)))
-                yield from _inserted_and_deleted(table, (self._transient.get(one, _ABSENT) for one in places))
-            if old is None and new is not None:
-                yield table, "insert", None, new
+        return ((table, "insert", None, new) for _, old, new in self._written(part) if old is None)
 
     def _free_updates(self, table: Constraints, part: Part) -> Iterator[Change]:
         for key, old, new in self._written(part):
-            if new is None:
-                continue
-            if collides := self._read_transient is not None and self._collides(table, key, old, new):
+            if collides := self._claims and any(claim in self._claims for claim in table.claims(key, new)):
                 self._may_collide = True
             if old is None:
                 continue

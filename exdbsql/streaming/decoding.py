@@ -24,7 +24,7 @@ from exdbsql.schema.model.published import is_publishable
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import REPLICATED, Table
 from exdbsql.session.session import Session
-from exdbsql.streaming.changes import Constraints, ordered
+from exdbsql.streaming.changes import Constraints, LogicalMessage, ordered
 from exdbsql.streaming.events import CommitEvents
 from exdbsql.streaming.pgoutput import Pgoutput
 from exdbsql.streaming.plugin import Header, Options, Plugin
@@ -119,11 +119,10 @@ class Decoder:
         return repeat(self._start + 1 if first <= self._start < (position << LSN_SHIFT) - 3 else first)
 
     def _transaction(self, commit: Commit, position: int) -> Iterator[Message | None]:
-        events = CommitEvents(commit, self._source.dictionary, self._table_in, of_node=bool(self._slot.run))
         plugin, end, lsns = self.plugin, position << LSN_SHIFT, self._lsns(commit, position)
         xid, first = _FIRST_XID + position % (2**32 - _FIRST_XID), next(lsns)
         header, has_begun, joined = Header(xid, end - 1, end, commit.time_us), False, bytearray()
-        for lsn, data in self._changes(commit, events, header, lsns):
+        for lsn, data in self._changes(commit, header, lsns):
             if not data:
                 yield None
             elif lsn == end:  # a message outside any transaction
@@ -145,34 +144,22 @@ class Decoder:
         elif has_begun and (data := plugin.commit(header)):
             yield end, xid, data
 
-    def _changes(
-        self, commit: Commit, events: CommitEvents, header: Header, lsns: Iterator[int]
-    ) -> Iterator[tuple[int, bytes]]:
+    def _changes(self, commit: Commit, header: Header, lsns: Iterator[int]) -> Iterator[tuple[int, bytes]]:
         """Number and encode the truncations, rows and logical messages. Empty bytes let long work pause."""
         plugin, tables = self.plugin, {one[0]: table for one in commit.tables if (table := self._table(one[0]))}
         if commit.emptied:
             emptied = [(next(lsns), table) for table in filter(None, map(self._table, commit.emptied))]
             yield from plugin.truncations(header, [one for one in emptied if one[1].is_sent])
-        if not (events.exist or any(table.is_sent for table in tables.values())):
+        events = CommitEvents(commit, self._slot, self._source.dictionary, self._table_in) or ()
+        if not (events or any(table.is_sent for table in tables.values())):
             return
-        messages = events.messages(self._slot.database) if events.exist else iter(())
-        message, keys, inserted = next(messages, None), 0, None
-        if message is not None and message.after_keys is None:
-            yield header.end, plugin.message(None, header.end, message.prefix, message.data)
-            return
-        transient = events.transient_rows if events.exist else None
-        for change in ordered(commit, tables, self._session.engine.disk, transient):
-            if change is None:
+        for item in ordered(commit, tables, self._session.engine.disk, events):
+            if item is None:
                 yield 0, b""
-                continue
-            if change[2] is None or change[2] is not inserted:  # Both changes of a transient row count as one key.
-                while message is not None and (message.after_keys or 0) <= keys:
-                    yield (lsn := next(lsns)), plugin.message(header, lsn, message.prefix, message.data)
-                    message = next(messages, None)
-                keys, inserted = keys + 1, change[3]
-            lsn = next(lsns)
-            for data in plugin.change(header, lsn, change) if change[0].is_sent else (b"",):
-                yield lsn, data
-        while message is not None:
-            yield (lsn := next(lsns)), plugin.message(header, lsn, message.prefix, message.data)
-            message = next(messages, None)
+            elif isinstance(item, LogicalMessage):
+                within, lsn = (header, next(lsns)) if item.is_transactional else (None, header.end)
+                yield lsn, plugin.message(within, lsn, item.prefix, item.data)
+            else:
+                lsn = next(lsns)
+                for data in plugin.change(header, lsn, item) if item[0].is_sent else (b"",):
+                    yield lsn, data

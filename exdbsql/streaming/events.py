@@ -3,32 +3,26 @@
 import logging
 from collections import Counter
 from collections.abc import Callable, Iterator
-from typing import Any, NamedTuple
+from functools import cached_property
+from typing import Any
 
 from exdbsql.engine.history.records import Commit
 from exdbsql.engine.mvcc.tables.table import shape_of
 from exdbsql.engine.txn.stream_events import find_table
+from exdbsql.engine.txn.system.slots import Slot
 from exdbsql.schema.credentials.keyring import decrypt
 from exdbsql.schema.dictionary_wire import dictionary_from_wire
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.system_tables import EVENTS, NODE_EVENTS
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.codec import pack, unpack, unpack_tuples
-from exdbsql.streaming.changes import Constraints, Transient
+from exdbsql.streaming.changes import Constraints, Event, LogicalMessage, TransientRows
 
 log = logging.getLogger("exdbsql.engine")
 
 
-class LogicalMessage(NamedTuple):
-    """`after_keys` counts the keys that its transaction had written. It is None unless the message is transactional."""
-
-    after_keys: int | None
-    prefix: str
-    data: bytes
-
-
 class CommitEvents:
-    """The events for a slot of the node, or else of the cluster. Each method reads them again, in bounded memory.
+    """The events that a slot gets of a commit. Each iteration reads them again, so that they need not fit in memory.
 
     Args:
         dictionary: the definitions after the commit.
@@ -38,46 +32,49 @@ class CommitEvents:
     def __init__(
         self,
         commit: Commit,
+        slot: Slot,
         dictionary: Dictionary,
         constraints_of: Callable[[Table, Dictionary], Constraints | None],
-        *,
-        of_node: bool,
     ) -> None:
-        self._commit, self._dictionary, self._constraints_of = commit, dictionary, constraints_of
-        self._table = NODE_EVENTS if of_node else EVENTS
-        self.exist = any(one[0] == self._table.id for one in commit.tables)
+        self._commit, self._slot, self._dictionary, self._constraints_of = commit, slot, dictionary, constraints_of
+        self._table = NODE_EVENTS if slot.run else EVENTS
 
-    def _read(self, *kinds: str) -> Iterator[bytes]:
-        heads = tuple(map(pack, kinds))
-        for part in self._commit.parts() if self.exist else ():
-            for _, stored in filter(None, part.rows) if part.table_id == self._table.id else ():
-                data = decrypt(self._commit.event_key, stored) if self._table is EVENTS else stored
-                if data.startswith(heads, 1):
-                    yield data
+    def __bool__(self) -> bool:
+        return any(one[0] == self._table.id for one in self._commit.tables)
 
-    def messages(self, database: str) -> Iterator[LogicalMessage]:
-        """Yield the messages of a database in their order."""
-        return (LogicalMessage(*one[2:]) for one in map(unpack, self._read("message")) if one[1] == database)
+    def __iter__(self) -> Iterator[Event]:
+        alterations = Counter[Any]()
+        for event in map(unpack_tuples, self._read()):
+            match event:
+                case "definitions", names, _:
+                    alterations.update(names)
+                case "message", place, database, prefix, data if database == self._slot.database:
+                    yield LogicalMessage(place or 0, place is not None, prefix, data)
+                case "rows", place, name, shape, keys, rows:
+                    dictionary = [*self._earlier.get(name, ()), self._dictionary][alterations[name]]
+                    if (constraints := self._constraints(dictionary, name, shape)) is not None:
+                        yield TransientRows(place, constraints, keys, rows)
 
-    def transient_rows(self) -> Iterator[Transient]:
-        """Yield the transient rows in the order of their deletion, with the definitions that they had then."""
-        earlier: dict[Any, list[Dictionary]] = {}
-        for _, names, wire in map(unpack, self._read("definitions")) if self._commit.ddl else ():
+    def _read(self) -> Iterator[bytes]:
+        for part in self._commit.parts():
+            for _, data in filter(None, part.rows) if part.table_id == self._table.id else ():
+                yield decrypt(self._commit.event_key, data) if self._table is EVENTS else data
+
+    @cached_property
+    def _earlier(self) -> dict[int | str, list[Dictionary]]:
+        """By table, the definitions that the transaction's DDL has replaced."""
+        earlier: dict[int | str, list[Dictionary]] = {}
+        kind = pack("definitions")
+        for _, names, wire in (unpack(data) for data in self._read() if data.startswith(kind, 1)):
             dictionary = dictionary_from_wire(self._dictionary.new, wire)
             for name in names:
                 earlier.setdefault(name, []).append(dictionary)
-        alterations = Counter[Any]()
-        for kind, name, *rest in map(unpack_tuples, self._read("rows", "definitions")):
-            if kind == "definitions":
-                alterations.update(name)
-                continue
-            shape, keys, rows = rest
-            dictionary = [*earlier.get(name, ()), self._dictionary][alterations[name]]
-            table = find_table(dictionary, name)
-            # Certification does not cover the node-local rows of an entry, so other DDL may have come first.
-            if table is None or (self._commit.is_entry and self._table is NODE_EVENTS and shape_of(table) != shape):
-                log.warning(
-                    "the change stream omits transient rows of table %s, which changed during their commit", name
-                )
-            elif (constraints := self._constraints_of(table, dictionary)) is not None:
-                yield constraints, keys, rows
+        return earlier
+
+    def _constraints(self, dictionary: Dictionary, name: int | str, shape: str) -> Constraints | None:
+        """In a cluster, other DDL can alter a node-local table while a commit waits for its log entry."""
+        table, may_be_altered = find_table(dictionary, name), self._slot.run and self._slot.cluster != "0"
+        if table is None or (may_be_altered and shape_of(table) != shape):
+            log.warning("the change stream omits transient rows of table %s, which changed during their commit", name)
+            return None
+        return self._constraints_of(table, dictionary)

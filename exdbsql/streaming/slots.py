@@ -270,6 +270,8 @@ class SessionSlots:
             hint = "Upgrade all members, and run ALTER CLUSTER UPGRADE."
             raise NotSupportedError("a logical message requires feature level 5", hint=hint)
         database, of_node = self.session.path.database, self.follows_node
+        if self._database.system_keeper.is_detached and (database, of_node) in self._engine.history.followed:
+            raise ClusterError("a detached node cannot send logical messages")
         if is_streamed(transaction, database, of_node=of_node):
             if is_transactional:
                 note_message(transaction, database, prefix, data, is_transactional=True, of_node=of_node)

@@ -16,15 +16,17 @@ from exdbsql.engine import database
 from exdbsql.engine.history.recorder import History
 from exdbsql.engine.history.records import read_commits
 from exdbsql.engine.replication.snapshot_import import SnapshotImport
+from exdbsql.engine.txn.system.slots import Slot
 from exdbsql.replication import staged_rows
+from exdbsql.replication.event_keys import split_event_key, with_event_key
 from exdbsql.replication.stages import STAGING, Stage
-from exdbsql.replication.state_machine import EVENT_KEY, EVENT_KEY_END, with_event_key
 from exdbsql.streaming.changes import Constraints, ordered
 from exdbsql.streaming.events import CommitEvents
 
 from .test_staged_commit_seeds import RivalWorld, StagingMachine
 
 pytestmark = pytest.mark.slow
+SLOT = Slot("s", b"", "pgoutput", "", "1", 0, "", False, 0, False)
 
 
 class StreamMachine(StagingMachine):
@@ -63,7 +65,7 @@ class StreamMachine(StagingMachine):
         return first
 
     def _is_transaction(self, command):
-        return super()._is_transaction(command[EVENT_KEY_END:] if command.startswith(EVENT_KEY) else command)
+        return super()._is_transaction(split_event_key(command)[1])
 
     def apply(self, index, origin, command):
         words, start = dict(self.engine.table("code").rows_at().values()), self.engine.history.applied()
@@ -83,8 +85,8 @@ class StreamMachine(StagingMachine):
     def _changes(self, commit, words):
         dictionary = self.engine.dictionary
         tables = {table.id: Constraints(table, dictionary) for table in dictionary.tables.values()}
-        events = CommitEvents(commit, dictionary, Constraints, of_node=False)
-        found = filter(None, ordered(commit, tables, self.engine.disk, events.transient_rows if events.exist else None))
+        events = CommitEvents(commit, SLOT, dictionary, Constraints)
+        found = filter(None, ordered(commit, tables, self.engine.disk, events or ()))
         changes = [(table.table.name, old, new) for table, _, old, new in found]
         for _, old, new in (one for one in changes if one[0] == "code"):
             if old:

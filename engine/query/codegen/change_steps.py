@@ -59,7 +59,7 @@ def conflict_mode(conflict: OnConflict, store: StoredTable) -> int:
 
 
 def calls_volatile(value: object) -> bool:
-    """Whether plans or expressions call a volatile routine, or a function on large objects."""
+    """Whether plans or expressions call a volatile routine, or a function on system tables."""
     return uses_system_tables(value) or any(routine.volatility == "volatile" for routine in called_routines(value))
 
 

@@ -1,6 +1,6 @@
 """The rows of the statistics views about the node and its replication, by column name.
 
-An LSN is the shifted index of an entry in the cluster's log, and not a number of bytes.
+The LSNs are those of the change stream (:mod:`exdbsql.engine.history.weights`).
 """
 
 from datetime import timedelta

@@ -7,9 +7,9 @@ import exdbsql
 from exdbsql.cluster.transport import frames
 from exdbsql.cluster.transport.wire import SITE_FRAME_LIMIT
 from exdbsql.replication import replicator
+from exdbsql.replication.event_keys import split_event_key
 from exdbsql.replication.ranges.grants import RANGES, RangeRequest, upcoming_of
 from exdbsql.replication.site_commands import SiteCommands
-from exdbsql.replication.state_machine import EVENT_KEY, EVENT_KEY_END
 from waiting import DEADLINE_S, eventually
 
 from ..confined_chain import confined_chain
@@ -123,7 +123,7 @@ def test_a_site_cannot_read_the_events_of_the_change_stream(chain, monkeypatch):
     monkeypatch.setattr(replicator, "ENTRY_BYTES", 2000)
     hub, site = (chain.made.databases[node].engine for node in (HUB, SITE))
     hub.placement.spill_bytes = 50_000
-    chain.run(HUB, "SELECT pg_create_logical_replication_slot('s', 'wal2json')")
+    chain.run(HUB, "CREATE UNIQUE INDEX ON item (name)", "SELECT pg_create_logical_replication_slot('s', 'wal2json')")
     for size in 0, 3000, 100_000:
         text = f"'private row' || repeat('x', {size})"
         outbox = f"INSERT INTO item VALUES (0, {text})", "DELETE FROM item WHERE id = 0"
@@ -134,7 +134,7 @@ def test_a_site_cannot_read_the_events_of_the_change_stream(chain, monkeypatch):
     logs = [chain.node(node)._runtime.replica.core.log for node in (HUB, SITE)]
     shared = range(logs[SITE].base_index + 1, logs[SITE].last_index + 1)
     sent, got = ([log.entry(index).data for index in shared] for log in logs)
-    keys = [data[1:EVENT_KEY_END] for data in sent if data.startswith(EVENT_KEY)]
+    keys = [key for key, _ in map(split_event_key, sent) if key]
     assert len(keys) == 3 and not any(secret in b"".join(got) for secret in (b"private row", *keys))
     assert site.history.applied() == hub.history.applied()
 

@@ -52,7 +52,12 @@ BRIEF = "INSERT INTO o VALUES (1, 1); DELETE FROM o WHERE k = 1"
 TRANSACTIONS = {
     BRIEF: "I1 D1",
     f"{BRIEF}; {BRIEF}; INSERT INTO o VALUES (1)": "I1 D1 I1 D1 I1",
-    "INSERT INTO o VALUES (3), (2), (1); DELETE FROM o WHERE k IN (1, 3)": "I3 D3 I2 I1 D1",
+    "INSERT INTO o VALUES (3), (2), (1); DELETE FROM o WHERE k IN (1, 3)": "I2 I3 D3 I1 D1",
+    f"{BRIEF}; {EMIT}(true, 'p', 'a'); {BRIEF.replace('1', '2')}; {BRIEF}": "I1 D1 Ma I2 D2 I1 D1",
+    f"INSERT INTO o VALUES (2); {BRIEF}; INSERT INTO o VALUES (3)": "I2 I1 D1 I3",
+    f"UPDATE o SET k = 1; DELETE FROM o; {BRIEF}": "D9 I1 D1",
+    "UPDATE o SET k = 1; ALTER TABLE o ADD z int; DELETE FROM o": "D9",
+    f"{BRIEF}; UPDATE o SET u = 1; ALTER TABLE o RENAME CONSTRAINT o_u_key TO z": "D9 I1 D1 I9",
     f"INSERT INTO o VALUES (2); SAVEPOINT a; {BRIEF}; {EMIT}(true, 'p', 'a'); ROLLBACK TO a": "I2",
     "INSERT INTO o VALUES (1); SAVEPOINT a; DELETE FROM o; ROLLBACK TO a": "I1",
     "INSERT INTO o VALUES (1); UPDATE o SET k = 2 WHERE k = 1": "I2",
@@ -105,6 +110,10 @@ def test_a_commit_fails_if_another_has_taken_the_value_of_its_transient_row(data
         with outcome:
             run(outbox, "COMMIT")
     assert brief(outbox) == "B I12 C B I1 D1 C B I11 C"
+    run(outbox, f"DELETE FROM o; BEGIN; CREATE INDEX ON o (u, k); {BRIEF}")
+    run(database.connect(), "INSERT INTO o VALUES (2, 1)")
+    with pytest.raises(exdbsql.ConflictError):
+        run(outbox, "COMMIT")
 
 
 def test_only_a_slot_of_the_database_causes_events(database, outbox, monkeypatch):
@@ -174,11 +183,13 @@ def test_events_and_lsns_survive_a_crash(tmp_path):
         run(con := database.connect(), f"{OUTBOX}; {CREATE}; INSERT INTO o SELECT generate_series(10, 500); CHECKPOINT")
         with database.engine.history.writer.lock:  # Only the log has these commits.
             run(con, f"BEGIN; {BRIEF}; COMMIT; {EMIT}(true, 'p', 'a'); {EMIT}(false, 'p', 'b')")
+            run(con, "UPDATE o SET k = -k WHERE k > 200")
             copy = crashed(tmp_path / "data")
         before = numbered(con, "peek")
     with opened(copy) as database:
         run(con := database.connect(), "DELETE FROM o WHERE k = 10")
-        assert numbered(con)[:-3] == before and len(before) == 493 + 4 + 3 + 1
+        after = numbered(con)  # Recovery records a new primary key as a delete and an insert.
+        assert (after[:502], after[-4]) == (before[:502], before[-1]) and len(before) == 493 + 4 + 3 + 1 + 302
 
 
 def test_old_sums_of_weights_are_lower_bounds():
@@ -216,3 +227,5 @@ def test_all_voters_send_the_same(tmp_path, mode):
             assert numbered(cluster.connect(node), "peek") == sent
             assert not any(cluster.databases[node].engine.tables_by_id[one].count() for one in EVENT_TABLES)
         assert brief(cluster.connect(0), slot="n") == "B I1 D1 I2 D2 C " * 2 + "B Mn C"
+        with pytest.raises(exdbsql.ClusterError, match="detached"):
+            run(cluster.connect(2), f"ALTER CLUSTER DETACH; {EMIT}(true, 'p', 'a')")

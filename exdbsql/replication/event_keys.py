@@ -1,0 +1,17 @@
+"""The prefix of a command with the key of its events (:mod:`exdbsql.engine.txn.stream_events`). It precedes all else."""
+
+from typing import Final
+
+from exdbsql.engine.txn.stream_events import KEY_BYTES
+
+EVENT_KEY: Final = b"K"
+
+
+def with_event_key(key: bytes, command: bytes) -> bytes:
+    """Add the prefix."""
+    return EVENT_KEY + key + command
+
+
+def split_event_key(command: bytes) -> tuple[bytes, bytes]:
+    """Return the key, or b"" if there is none, and the rest of a command."""
+    return (command[1 : 1 + KEY_BYTES], command[1 + KEY_BYTES :]) if command[:1] == EVENT_KEY else (b"", command)
