@@ -347,7 +347,8 @@ def _bounding_stores(bound: BoundStatement, database: Catalog) -> list[StoredTab
 
 
 def _read_fast_path(bound: BoundStatement, *arguments: Any) -> ReadFastPath | None:
-    read = None if bound.reads_statement_start else compile_read(bound.query, *arguments)
+    prints_names = any(one.type and one.type.names_objects for one in bound.columns)  # That needs the session.
+    read = None if bound.reads_statement_start or prints_names else compile_read(bound.query, *arguments)
     return None if read is None else with_output_forms(read, [column.type for column in bound.columns])
 
 
