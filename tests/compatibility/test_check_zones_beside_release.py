@@ -4,9 +4,12 @@ from contextlib import suppress
 
 import pytest
 import released
+from long_runs import soak
 from sql_scripts import run_script
 
 import exdbsql
+from exdbsql.api import open_durable
+from exdbsql.database.startup_schema import load_startup_schema
 
 pytestmark = pytest.mark.slow
 COLUMNS = "(at timestamptz, day date, CHECK (day = at::date))"
@@ -45,14 +48,30 @@ def test_checks_from_before_level_5_keep_utc(tmp_path):
             assert zone_of(other, "first") == "session"
 
 
-def test_the_startup_schema_of_a_new_cluster_uses_the_zone(tmp_path):
-    with released.running(tmp_path, SCHEMA, is_disk=True, upgraded=range(3), commit=released.LEVEL_4_COMMIT) as cluster:
+def test_a_startup_schema_keeps_utc_for_the_data_of_the_release(tmp_path):
+    code = """
+exdbsql.init_runtime(is_disk=True)
+exdbsql.open_database("d", exdbsql.load_dictionary(sys.argv[1]), is_disk=True, state_dir=sys.argv[2]).close()
+"""
+    released.run(code, SCHEMA, tmp_path / "UTC", commit=released.LEVEL_4_COMMIT)
+    for zone in ("UTC", "session", "session"):
+        with open_durable("d", load_startup_schema(SCHEMA), None, tmp_path / zone, None, False) as database:
+            con = database.connect()
+            con.autocommit = True
+            assert zone_of(con, "first") == zone
+
+
+@pytest.mark.parametrize("rows", ["", soak("INSERT INTO first DEFAULT VALUES; INSERT INTO own DEFAULT VALUES;")])
+def test_the_startup_schema_of_a_new_cluster_uses_the_zone(tmp_path, rows):
+    with released.running(
+        tmp_path, SCHEMA + rows, is_disk=True, upgraded=range(3), commit=released.LEVEL_4_COMMIT
+    ) as cluster:
         for count in (3, 6):
             for node in range(3):
                 with cluster.connect_consistent(node) as con:
                     assert [zone_of(con, "first"), zone_of(con, "own")] == ["session"] * 2
             with cluster.connect_consistent(0) as con:
-                assert con.execute("SELECT count(*) FROM first").fetchone() == (count,)
+                assert con.execute("SELECT count(*) FROM first").fetchone() == (count + bool(rows),)
             if count == 3:
                 cluster.upgrade_together()
         tables = released.run(READ, f"exdb://{cluster.address(0)}", commit=released.LEVEL_4_COMMIT)

@@ -46,8 +46,8 @@ def test_exactly_one_proposal_takes_effect(machine):
 
 
 def test_a_seed_that_commits_at_any_position_is_found(machine, monkeypatch):
-    def any_position(delta, sequences, is_seed):
-        return ResolvedDdl(delta, sequences=sequences)
+    def any_position(delta, tables, sequences, is_seed):
+        return ResolvedDdl(delta, tables, sequences=sequences)
 
     monkeypatch.setattr("exdbsql.replication.cluster_seed.ResolvedDdl", any_position)
     assert first_failure(range(6), lambda replica: None, machine, says="seeded 2 times") is not None
