@@ -44,7 +44,7 @@ RETRY_S = 30.0
 REVIEW_S = 5.0
 """The least pause between reviews of a folder. The pause grows with the chain, because its listing does."""
 ABSENCE_S = 10.0
-"""So long a running node waits for a store that has become empty, because its mount may return."""
+"""How long a running node waits for a store that has become empty, because its mount may return."""
 PATIENCE_S = 10.0
 """Closing gives up after so long without progress."""
 _BUCKET_REVIEW_S, _LONGEST_REVIEW_S = 60.0, 600.0
@@ -187,6 +187,7 @@ class Archiver:
             self._end_series(shipper, gap)
 
     def _is_backup_due(self, shipper: Shipper) -> bool:
+        """A backup is due after the interval, for new recipients, and once after the clock was set back."""
         if (backup := shipper.chain.backup) is None or backup.recipients != self._recipients:
             return True
         (point, taken_us), latest_us, now_us = backup.base, self._history.place.time_us, self._engine.clock_us()

@@ -5,6 +5,7 @@ has caught up, points *hold* its highest reading, so consecutive objects have th
 level 5 on, the commits in them have the clock's own times. Below it they are *tied*: all have the held time.
 
 Replicated commits are also tied when they overtake each other, so only a long or lasting tie of them indicates a step.
+A node that catches up after a commit of its own also ties them. Only from level 5 on can that be told from a step.
 """
 
 import heapq
@@ -58,11 +59,16 @@ class _Reading(NamedTuple):
     start: Point
     id: str | None = None
     is_entry: bool = False
+    has_level_5: bool = False
 
 
 @dataclass
 class _Hold:
-    """A highest reading, and the commits that follow until the clock exceeds it at `next_us`."""
+    """A highest reading, and the commits that follow until the clock exceeds it at `next_us`.
+
+    Attributes:
+        may_catch_up: the reading is a node-local commit of level 5, so tied entries can simply be older.
+    """
 
     time_us: int
     next_us: int = NEVER
@@ -71,6 +77,7 @@ class _Hold:
     lowest_us: int = NEVER
     ties: int = 0
     has_local_tie: bool = False
+    may_catch_up: bool = False
     objects: set[Point] = field(default_factory=set)
 
     def add(self, reading: _Reading) -> None:
@@ -87,7 +94,7 @@ class _Hold:
         if self.has_local_tie or is_suspected or self.time_us > wall_clock_us() + TOLERANCE_US:
             return self.ties > 0
         is_long = self.ties >= _TIED_ENTRIES and self.next_us > self.time_us + TOLERANCE_US
-        return is_long or len(self.objects) >= _TIED_OBJECTS
+        return not self.may_catch_up and (is_long or len(self.objects) >= _TIED_OBJECTS)
 
     def describe(self, node: int) -> str:
         place = f"before commit {self.first_id}" if self.first_id else "after a commit"
@@ -120,7 +127,9 @@ class _Scan:
             self._advance(reading.start.time_us, reading.id)
             if self._hold.time_us <= time_us:
                 early_us = self._hold.time_us
-            if not (reading.id and self._advance(reading.time_us, reading.id)):
+            if reading.id and self._advance(reading.time_us, reading.id):
+                self._hold.may_catch_up = reading.has_level_5 and not reading.is_entry
+            else:
                 self._hold.add(reading)
             if early_us - TOLERANCE_US <= reading.time_us <= time_us:
                 early_us, behind = max(early_us, reading.time_us), []
@@ -143,8 +152,13 @@ class _Scan:
         return True
 
 
-def find_step(own: list[Series], time_us: int, *, is_suspected: bool = False) -> Step | None:
-    """Examine the series of one node. If a step `is_suspected` because of another node, every tie counts."""
+def find_step(own: list[Series], time_us: int, *, is_suspected: bool = False, is_local: bool = False) -> Step | None:
+    """Examine the series of one node.
+
+    Args:
+        is_suspected: another node has a step, so every tie counts.
+        is_local: the time only has to select node-local commits.
+    """
     listed = {series: _starts(series, time_us) for series in own}
     scan = _Scan((one for series in own for one in _readings(series, listed[series], time_us)), time_us, is_suspected)
     earlier = (start.time_us for starts in listed.values() for start in starts if start.time_us <= time_us)
@@ -152,7 +166,8 @@ def find_step(own: list[Series], time_us: int, *, is_suspected: bool = False) ->
     for hold in scan.holds:
         description = hold.describe(own[0].node)
         if hold.time_us <= time_us:  # If the clock was behind, the held commits can lie on both sides of the time.
-            if hold.first_id and hold.next_us > max(time_us, hold.time_us + TOLERANCE_US):
+            matters = not is_local or hold.has_dip or hold.has_local_tie
+            if matters and hold.first_id and hold.next_us > max(time_us, hold.time_us + TOLERANCE_US):
                 return Step(description, [hold.first_id, *scan.passings], False)
         elif hold.has_dip and not hold.is_tied(False):
             is_resolved = not scan.before_us and len(own) == len(scan.passings) == 1 and scan.passings != [hold.next_id]
@@ -193,4 +208,5 @@ def _of_object(series: Series, start: Point) -> Iterator[_Reading]:
     with noting_damage(bool), noting_other_key(), series.open(start) as (file, _):
         for one in read_commits(file, SALT_BYTES):
             if one.role or not one.is_entry:
-                yield _Reading(one.position.number, one.time_us, start, commit_id(series, one), one.is_entry)
+                name, has_level_5 = commit_id(series, one), one.own_weights is not None
+                yield _Reading(one.position.number, one.time_us, start, name, one.is_entry, has_level_5)

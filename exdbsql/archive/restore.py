@@ -232,7 +232,8 @@ class _Builder:
             for one in doubtful:
                 self._warn(f"{subject} are older than the definition of {one.store.name!r} ({one.fate})")
 
-        if target.time_us != NEVER and target.series not in own and (step := find_step(own, target.time_us)):
+        uses_time = target.time_us != NEVER and target.series not in own
+        if uses_time and (step := find_step(own, target.time_us, is_local=True)):
             if target.is_time:
                 raise step.error(target.time_us)
             self._warn(f"{subject} are those before the next replicated commit, because {step.description}")

@@ -8,6 +8,7 @@ import exdbsql
 from exdbsql.archive import retention
 from exdbsql.archive.layout import Base, Point, Series, list_series
 from exdbsql.backup.stores import open_store
+from exdbsql.engine.history.recorder import History
 from waiting import eventually
 
 from ..real_nodes import nodes
@@ -138,3 +139,29 @@ def test_the_clocks_of_a_cluster(archive, tmp_path, clock, stepping, hours):
     assert archive.choices(ALL, to=within)[0] == [([1], [])]
     if stepping == [0]:
         assert archive.restored(ALL, to=moment, node=1) == [([1, 2, 3], [])]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_level_5", [False, True])
+def test_catching_up_after_a_local_commit_is_no_step(archive, tmp_path, clock, monkeypatch, has_level_5):
+    if not has_level_5:  # Without a step, the commits of level 4 differ only in having no weights.
+        monkeypatch.setattr(History, "_weighed", lambda self, mark, head, size: mark)
+    clock.offset_s = -30
+    with nodes(tmp_path / "old", (1, 0), is_disk=True) as old:
+        everywhere(archive, old, [archiving(archive, old, node) for node in range(2)], *inserts(1))
+        old.crash(1)
+        con = old.connect(0)
+        for _ in range(70):
+            con.execute("UPDATE t SET id = id")
+        old.crash(0)
+        apart, clock.offset_s = clock.now(), -20
+        old.start(1)
+        old.connect(1).execute("INSERT INTO l VALUES (1)")
+        old.start(0)
+        old.ready()
+        cons = [archiving(archive, old, node) for node in (1, 0)]
+        joined, clock.offset_s = clock.now(), -10
+        everywhere(archive, old, cons, *inserts(2), "INSERT INTO l VALUES (2)")
+    assert archive.restored(ALL, to=joined, node=1) == [([1], [1])]
+    choices = archive.choices(ALL, to=apart, node=1)
+    assert (choices[0], len(choices) == 1) == ([([1], [])], has_level_5)
