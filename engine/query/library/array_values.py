@@ -45,6 +45,11 @@ def array_of(*elements: Any) -> Array:
     return checked_array(elements)
 
 
+def array_of_arrays(*inner: Array | None) -> Array:
+    """``ARRAY[...]`` of arrays. A NULL counts as an empty array."""
+    return array_of(*inner) if any(inner) else Array()
+
+
 def array_of_rows(rows: Sequence[tuple[Any, ...]]) -> Array:
     """``ARRAY(SELECT ...)``."""
     return checked_array(tuple([row[0] for row in rows]))

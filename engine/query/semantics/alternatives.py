@@ -6,7 +6,7 @@ The rules are those of PostgreSQL's manual, section 10.5. They differ from `comm
 from collections.abc import Sequence
 
 from exdbsql.engine.query.functions.conversions import first_string_type
-from exdbsql.engine.query.ir.expressions import Expr, python_call
+from exdbsql.engine.query.ir.expressions import Const, Expr, python_call
 from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -37,7 +37,11 @@ def array_of_elements(context: StatementContext, node: syntax.Expression, elemen
     if target is None:
         unified, target = [operators.resolved(context, node, e, TEXT) for e in unified], TEXT
     kind = array_of(element_type(target, [one.type for one in elements]))
-    return python_call(arrays.array_of, kind, False, "array", *unified, strict=False)
+    # A start-up schema must give the constant defaults that earlier releases stored.
+    keeps_nulls = not target.is_array or (in_startup_schema() and all(isinstance(one, Const) for one in unified))
+    return python_call(
+        arrays.array_of if keeps_nulls else arrays.array_of_arrays, kind, False, "array", *unified, strict=False
+    )
 
 
 def element_type(common: SqlType, types: list[SqlType | None]) -> SqlType:
