@@ -132,7 +132,6 @@ CASES = {
 
 # The objects whose rows in pg_depend differ. Each depends on the same object indirectly, which orders a dump.
 OTHER_ROWS = {
-    "domain": ["column c of materialized view a_stored"],
     "collation": ["index host_c_idx", "type a_domain[]"],
     "extension type": [
         "column c of table an_array",
