@@ -18,7 +18,7 @@ VIEWS = "SELECT 'public.' || viewname::text, definition FROM pg_views WHERE sche
 OTHER_PRECEDENCE = (b"late_types", b"late_relations")
 """A path ranks the types and relations of pg_catalog otherwise in PostgreSQL (`Names.yields`)."""
 TEXTS = [
-    "SELECT conname, pg_get_constraintdef(oid) FROM pg_constraint WHERE conname ~ '^(early|late)'",
+    "SELECT pg_get_expr(conbin, conrelid), pg_get_constraintdef(oid) FROM pg_constraint WHERE conname ~ '^(early|late)'",
     "SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE pg_get_expr(adbin, adrelid) !~* 'row|point'",
     "SELECT indexdef FROM pg_indexes WHERE schemaname = 'public'",
     "SELECT pg_get_triggerdef(oid) FROM pg_trigger",

@@ -25,6 +25,7 @@ from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.lexer.tokens import tokenize, top_level
 from exdbsql.schema.model.access import PUBLIC, SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.domains import VALUE, as_table
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import system_columns
 from exdbsql.schema.model.search_path import Names, SearchPath
@@ -128,7 +129,13 @@ class BoundSource(CatalogSource):
         return with_shown_objects(text, self.names)
 
     def expression_sql(self, text: str, table: Table | None, pretty: bool = False) -> str:
+        table = table or (self._domain_row(text) if VALUE in text else None)
         return ", ".join(self._printed(part, table, pretty) for part in _items(text))
+
+    def _domain_row(self, text: str) -> Table | None:
+        """``pg_get_expr`` gets no relation for the check of a domain, so only the text can tell the type of VALUE."""
+        found = {one.base: one for one in self.domains.values() if any(text == own.expression for own in one.checks)}
+        return as_table(*found.values()) if len(found) == 1 else None
 
     def value_sql(self, text: str, target: SqlType) -> str:
         base = base_and_domain(target)[0]

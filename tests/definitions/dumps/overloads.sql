@@ -83,6 +83,7 @@ SELECT (ROW(1)::public.date).i, '2020-01-01'::date AS d, 'here'::public.point AS
 CREATE VIEW late_relations AS WITH t AS (SELECT 0 AS i)
 SELECT t.i, a.i AS a, b.i AS b, EXISTS (TABLE public.pg_am) AS own, EXISTS (TABLE pg_catalog.pg_am) AS system
 FROM t, public.t AS a, s.t AS b;
+CREATE VIEW late_rows AS SELECT t = ROW(7)::public.date AS same FROM s.t;
 SET search_path = s, public;
 CREATE VIEW public.late_path AS SELECT abs(i), abs(x) AS x, own(i), own(n) AS n FROM public.t;
 CREATE TABLE public.late_path_table (i integer DEFAULT abs(-1) CHECK (abs(i) = 1));

@@ -47,6 +47,9 @@ class CallNames:
             return quote_name(name) if self.finds(node, known, routine) else names.qualified(routine.name)
         if any(one.name in names.extensions for one in providers(name)):
             return f"pg_catalog.{quote_name(name)}"  # `with_shown_members` knows the extension's schema.
+        cast = self.context.names.type([*filter(None, (node.schema, node.name))])
+        if cast in names.dictionary.types and not is_built_in_function(name):
+            return None if self._is_ddl else names.shown_type(cast)
         types = [new or old for new, old in zip(implicit_casts.of_function(name, given), given, strict=True)]
         if not self.finds(node, known, None):
             return (function_schema(name, types, self._without_path) or "pg_catalog.") + quote_name(name)

@@ -73,7 +73,12 @@ def _of_comparison(a: SqlType, b: SqlType) -> Types:
     if {a, b} == {BPCHAR, VARCHAR}:
         return BPCHAR, BPCHAR
     a, b = (_WITHOUT_OPERATORS.get(t, t) for t in (a, b))
-    return (a, b) if {a, b} == {NAME, TEXT} or {a, b} <= {DATE, TIMESTAMP, TIMESTAMPTZ} else [common_type((a, b))] * 2
+    if {a, b} == {NAME, TEXT} or {a, b} <= {DATE, TIMESTAMP, TIMESTAMPTZ}:
+        return a, b
+    try:
+        return [common_type((a, b))] * 2
+    except TypeError:  # Rows of different types can be compared.
+        return None, None
 
 
 def of_function(name: str, types: Types) -> Types:
