@@ -129,7 +129,10 @@ def note_deletions(txn: "Transaction", overlay: Overlay, writes: Mapping[Key, Ro
     if moved := [key for key in own if origins.get(key) is not None]:  # A later row with such a key is new.
         txn.replace_origins(store, dict.fromkeys(moved))
     if transient:
-        _events_of(txn).transient_counts[_is_of_node(txn, table)] += len(transient)
+        counts, added = _events_of(txn).transient_counts, {_is_of_node(txn, table): len(transient)}
+        counts.update(added)
+        if txn.journal is not None:
+            txn.journal.append((counts.subtract, added))
         items = _in_written_order(overlay, transient)
         for at in range(0, len(items), _EVENT_ROWS):
             _write_rows(txn, store, items[at : at + _EVENT_ROWS])

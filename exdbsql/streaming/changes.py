@@ -114,7 +114,7 @@ Item = Change | LogicalMessage | None
 
 
 def ordered(commit: Commit, tables: Mapping[int, Constraints], disk: Spaces, events: Iterable[Event]) -> Iterator[Item]:
-    """The changes of these tables, with the events. Those are read twice, and must be false if there are none."""
+    """The changes of these tables and the events. `events` is read twice, and must be false if it is empty."""
     counts = [one[2:] for one in commit.tables if one[0] in tables]
     if not events and all(inserts + updates <= 1 and not deletes for inserts, updates, deletes in counts):
         return (  # No two changes can collide, so the tables keep the order in which they were written.

@@ -59,6 +59,7 @@ TRANSACTIONS = {
     "UPDATE o SET k = 1; ALTER TABLE o ADD z int; DELETE FROM o": "D9",
     f"{BRIEF}; UPDATE o SET u = 1; ALTER TABLE o RENAME CONSTRAINT o_u_key TO z": "D9 I1 D1 I9",
     f"INSERT INTO o VALUES (2); SAVEPOINT a; {BRIEF}; {EMIT}(true, 'p', 'a'); ROLLBACK TO a": "I2",
+    f"INSERT INTO o VALUES (2); SAVEPOINT a; {BRIEF}; ROLLBACK TO a; {EMIT}(true, 'p', 'a')": "I2 Ma",
     "INSERT INTO o VALUES (1); SAVEPOINT a; DELETE FROM o; ROLLBACK TO a": "I1",
     "INSERT INTO o VALUES (1); UPDATE o SET k = 2 WHERE k = 1": "I2",
     "UPDATE o SET u = 1; DELETE FROM o": "D9",
