@@ -17,6 +17,8 @@ from exdbsql.engine.ddl.remote_ddl import follow_remote_ddl, must_follow
 from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
 from exdbsql.engine.mvcc.base.gc_tuning import BULK
 from exdbsql.engine.mvcc.dots.version_vectors import origin_of
+from exdbsql.engine.mvcc.tables.overlay import Overlay
+from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.replication import replicated_state
 from exdbsql.engine.replication.distributed import Exchange
@@ -38,7 +40,7 @@ from exdbsql.engine.txn.serializable import (
 )
 from exdbsql.engine.txn.serialized_read_set import serialize_reads
 from exdbsql.engine.txn.state import EngineState
-from exdbsql.engine.txn.stream_events import guarded_values
+from exdbsql.engine.txn.system.stream_events import guarded_values, note_definitions, note_deletions
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import waivers_of
 from exdbsql.engine.txn.write_set import WriteSet, write_set_of
@@ -94,6 +96,10 @@ class Database(EngineState):
             self.in_cluster = True
 
     # Commits
+
+    def note_deletions(self, transaction: Transaction, overlay: Overlay, writes: Writes) -> None:
+        """See `EngineState`."""
+        note_deletions(transaction, overlay, writes)
 
     def commit_locally(self, transaction: Transaction, has_keys: bool = False) -> None:
         """Commit without the log. The caller ends a transaction that fails or has executed DDL.
@@ -369,7 +375,10 @@ class Database(EngineState):
 
     def execute_ddl_in(self, transaction: Transaction, statement: DdlStatement) -> None:
         """Implement `Transaction.execute_ddl`."""
+        before = transaction.below
         execute_in_transaction(self, transaction, statement)
+        if transaction.stream_events is not None:
+            note_definitions(transaction, transaction.stream_events, before)
 
     def drop_temporary_in(self, transaction: Transaction) -> None:
         """Implement `Transaction.drop_temporary`."""

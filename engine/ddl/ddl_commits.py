@@ -47,7 +47,7 @@ from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.engine.txn.serializable import SerializableTransaction, check_pending, check_reads, local_part
 from exdbsql.engine.txn.serialized_read_set import certify_reads, serialize_reads
 from exdbsql.engine.txn.state import EngineState
-from exdbsql.engine.txn.stream_events import check_transient_values, guarded_values
+from exdbsql.engine.txn.system.stream_events import guarded_values
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet, write_set_of
@@ -193,7 +193,7 @@ def _check_conflicts(
     commits.check_replaced_tables(transaction)
     refuse_distributed_orphans(transaction)
     if transaction.stream_events is not None:
-        check_transient_values(transaction, transaction.stream_events)
+        transaction.stream_events.check_values(transaction.by_table)
     check_triggers_known(transaction, catalog, database.dictionary)
     snapshot = transaction.snapshot
     for store, writes in changes:

@@ -74,7 +74,7 @@ class Commit(NamedTuple):
         start, end: its offsets in `file`.
         weights: the sums through it.
         own_weights: its share of them, or None below feature level 5.
-        event_key: decrypts its replicated events (:mod:`exdbsql.engine.txn.stream_events`).
+        event_key: decrypts its replicated events (:mod:`exdbsql.engine.txn.system.stream_events`).
     """
 
     position: Position

@@ -24,7 +24,6 @@ from exdbsql.engine.txn.moved_rows import MovingWrites
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.rebuilds import RowChange, moved_writes
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
-from exdbsql.engine.txn.stream_events import check_transient_values
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
@@ -134,7 +133,7 @@ def check_commit(
                 raise constraints.missing_table_conflict(store.name)
             check_first_committer(store, dict.fromkeys(reads.keys), transaction.snapshot)
     if transaction.stream_events is not None:
-        check_transient_values(transaction, transaction.stream_events)
+        transaction.stream_events.check_values(transaction.by_table)
     if transaction.waivers:
         refuse_distributed_orphans(transaction)
     if transaction.emptied:

@@ -29,6 +29,7 @@ from exdbsql.engine.mvcc.tables.commit_dots import LoggedRuns, StoreDots, as_log
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.row_counts import RowCountsByDatabase
 from exdbsql.engine.mvcc.tables.row_ids import RowIds
+from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable, footprint_of
 from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.placement.settings import StorageSettings
@@ -220,6 +221,10 @@ class EngineState:
     @abstractmethod
     def drop_temporary_in(self, transaction: Transaction) -> None:
         """Implement `Transaction.drop_temporary`."""
+
+    @abstractmethod
+    def note_deletions(self, transaction: Transaction, overlay: Overlay, writes: Writes) -> None:
+        """Collect the transient rows that some writes are about to delete, for the change stream."""
 
     def begin(self, read_only: bool = False, isolation: str = REPEATABLE_READ) -> Transaction:
         """Open a transaction on the newest version.

@@ -27,6 +27,7 @@ from exdbsql.engine.txn.catalogs import (
     SessionCatalog,
 )
 from exdbsql.engine.txn.deferral import AS_DEFINED, Deferral
+from exdbsql.engine.txn.event_state import EventState
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
 from exdbsql.engine.txn.journal import Journal
 from exdbsql.engine.txn.large import spilling
@@ -36,7 +37,6 @@ from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.reinsertions import Reinsertions
 from exdbsql.engine.txn.session_sequences import NO_SESSION_VALUES, Sequences, SessionValues
-from exdbsql.engine.txn.stream_events import Events, note_definitions, note_deletions
 from exdbsql.engine.txn.triggers.deferred import DeferredEvents, check_definitions_kept
 from exdbsql.engine.txn.waivers import Waiver
 from exdbsql.schema.changes.temporary_objects import with_current_roles
@@ -177,7 +177,7 @@ class Transaction(Reads):
     statement_start: "StatementStart | None" = None
     descriptors: dict[int, Any] | None = None
     reinsertions: Reinsertions | None = None
-    stream_events: Events | None = None
+    stream_events: EventState | None = None
     trigger_depth = 0
     changing: tuple[str, ...] = ()
     defers_key_change = is_bulk = False
@@ -231,7 +231,7 @@ class Transaction(Reads):
         if store in self.by_table:
             overlay = self.by_table[store]
             if self._database.history.followed and not (moves_rows or all(rows.values())):
-                note_deletions(self, overlay, rows)
+                self._database.note_deletions(self, overlay, rows)
             if self.reinsertions is not None:
                 self.reinsertions.note(overlay, rows, self.journal)
             if self.journal is not None:
@@ -464,11 +464,9 @@ class Transaction(Reads):
         if (host := self.given_values.host) is not None:
             host.release_tables()
         self.is_plain = False
-        before, permanent = self.dictionary, self.below
+        before = self.dictionary
         self._database.execute_ddl_in(self, statement)
         check_definitions_kept(self, before)
-        if self.stream_events is not None:
-            note_definitions(self, self.stream_events, permanent)
 
     def own_builds(self) -> Builds:
         """Return `builds`, which is created on first use."""

@@ -1,8 +1,8 @@
-"""The prefix of a command with the key of its events (:mod:`exdbsql.engine.txn.stream_events`). It precedes all else."""
+"""The prefix of a command with the key of its events (:mod:`exdbsql.engine.txn.system.stream_events`). It precedes all else."""
 
 from typing import Final
 
-from exdbsql.engine.txn.stream_events import KEY_BYTES
+from exdbsql.engine.txn.event_state import KEY_BYTES
 
 EVENT_KEY: Final = b"K"
 

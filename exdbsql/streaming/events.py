@@ -1,4 +1,4 @@
-"""Reads the logical messages and the transient rows of a commit (:mod:`exdbsql.engine.txn.stream_events`)."""
+"""Reads the logical messages and the transient rows of a commit (:mod:`exdbsql.engine.txn.system.stream_events`)."""
 
 import logging
 from collections import Counter
@@ -8,8 +8,8 @@ from typing import Any
 
 from exdbsql.engine.history.records import Commit
 from exdbsql.engine.mvcc.tables.table import shape_of
-from exdbsql.engine.txn.stream_events import find_table
 from exdbsql.engine.txn.system.slots import Slot
+from exdbsql.engine.txn.system.stream_events import find_table
 from exdbsql.schema.credentials.keyring import decrypt
 from exdbsql.schema.dictionary_wire import dictionary_from_wire
 from exdbsql.schema.model.dictionary import Dictionary

@@ -13,8 +13,8 @@ from typing import Any, Final
 
 from exdbsql.cluster.features import LEVEL_4_ROWS
 from exdbsql.engine.history.weights import LSN_SHIFT
-from exdbsql.engine.txn.stream_events import is_streamed, note_message
 from exdbsql.engine.txn.system.slots import Slot, all_slots, find_slot
+from exdbsql.engine.txn.system.stream_events import is_streamed, note_message
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.extensions.pg_lsn.types import Lsn
 from exdbsql.replication import commit_ids

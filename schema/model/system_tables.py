@@ -58,7 +58,7 @@ SLOTS: Final = _table(
 EVENTS: Final = _table(-8, "exdb_events", "auto", 1, id=BIGINT, data=BYTEA)
 NODE_EVENTS: Final = replace(_table(-9, "exdb_node_events", "auto", 1, id=BIGINT, data=BYTEA), kind=TableKind.LOCAL)
 EVENT_TABLES: Final = {table.id: table for table in (EVENTS, NODE_EVENTS)}
-"""Their writes reach the history, and are never stored (:mod:`exdbsql.engine.txn.stream_events`)."""
+"""Their writes reach the history, and are never stored (:mod:`exdbsql.engine.txn.system.stream_events`)."""
 
 SYSTEM_TABLE_FUNCTIONS: Final = LARGE_OBJECT_FUNCTIONS | {"pg_logical_emit_message"}
 """The functions that read or write system tables in the transaction of their statement."""

@@ -8,7 +8,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.history.weights import LogWeights
-from exdbsql.engine.txn import stream_events
+from exdbsql.engine.txn.system import stream_events
 from exdbsql.schema.model.system_tables import EVENT_TABLES
 from exdbsql.streaming import changes
 
@@ -120,7 +120,7 @@ def test_a_commit_fails_if_another_has_taken_the_value_of_its_transient_row(data
 def test_only_a_slot_of_the_database_causes_events(database, outbox, monkeypatch):
     run(outbox, "CREATE DATABASE d")
     with monkeypatch.context() as patch:
-        patch.delattr(stream_events, "Events")
+        patch.delattr(stream_events, "EventState")
         run(other := database.connect("d"), f"{OUTBOX}; BEGIN; {BRIEF}; {EMIT}(true, 'p', 'a'); COMMIT")
     run(other, f"""{CREATE.replace("'s'", "'d'")}; BEGIN; {BRIEF}; {EMIT}(true, 'p', 'b'); COMMIT""")
     assert (brief(outbox), brief(other, slot="d")) == ("", "B I1 D1 Mb C")

@@ -14,18 +14,17 @@ A confined site must not read events (R21), but its gate cannot find them in the
 events are therefore encrypted with a key of their transaction. Its last entry has that key, and the gate erases it.
 """
 
-import secrets
-from collections import Counter
 from collections.abc import Mapping
 from itertools import count, islice
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.read_set import ReadSet, TableReads
+from exdbsql.engine.txn.event_state import EventState
+from exdbsql.engine.txn.read_set import TableReads
 from exdbsql.engine.txn.serialized_read_set import MAX_GUARDED, SerializedReads, serialize_reads
+from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.changes.sealing import with_verifiers
 from exdbsql.schema.credentials.keyring import encrypt
 from exdbsql.schema.dictionary_wire import dictionary_to_wire
@@ -36,33 +35,9 @@ from exdbsql.schema.model.system_tables import EVENTS, NODE_EVENTS
 from exdbsql.schema.model.table import REPLICATED, Table
 from exdbsql.schema.types.codec import pack
 
-if TYPE_CHECKING:
-    from exdbsql.engine.txn.transaction import Transaction
-
-KEY_BYTES: Final = 16
 _EVENT_BYTES: Final = 64 << 10
 _EVENT_ROWS: Final = 256
 _SEARCHED_PER_ROW: Final = 50
-
-
-class Events:
-    """What a transaction with events keeps beside their rows.
-
-    Attributes:
-        key: encrypts the replicated events.
-        ids: the keys of the rows. They begin at random, so that no two transactions conflict on them.
-        tables: those whose transient rows follow the present definitions.
-        transient_counts: the numbers of transient rows, by whether they are for the slots of the node.
-        reads: the unique values of transient rows, unless locks protect them. See `check_transient_values`.
-        snapshot: the snapshot at the first event.
-    """
-
-    def __init__(self, snapshot: int) -> None:
-        self.key, self.ids = secrets.token_bytes(KEY_BYTES), count(secrets.randbits(62))
-        self.tables: set[int | str] = set()
-        self.transient_counts = Counter[bool]()
-        self.reads: ReadSet = {}
-        self.snapshot = snapshot
 
 
 def find_table(dictionary: Dictionary, table: int | str) -> Table | None:
@@ -70,29 +45,29 @@ def find_table(dictionary: Dictionary, table: int | str) -> Table | None:
     return dictionary.tables.get(table) if isinstance(table, str) else dictionary.table_by_id(table)
 
 
-def is_streamed(txn: "Transaction", database: str, *, of_node: bool) -> bool:
+def is_streamed(txn: Transaction, database: str, *, of_node: bool) -> bool:
     """Whether a slot of this node, or else one of the cluster, follows a database. A detached node serves no slot."""
     state = txn._database
     return (database, of_node) in state.history.followed and (state.in_cluster or state.sequence_log is None)
 
 
-def _is_of_node(txn: "Transaction", table: Table) -> bool:
+def _is_of_node(txn: Transaction, table: Table) -> bool:
     return table.kind is not REPLICATED or not txn._database.in_cluster
 
 
-def _events_of(txn: "Transaction") -> Events:
+def _events_of(txn: Transaction) -> EventState:
     if txn.stream_events is None:
-        txn.stream_events = Events(txn.snapshot)
+        txn.stream_events = EventState(txn.snapshot)
     return txn.stream_events
 
 
-def _write(txn: "Transaction", data: bytes, *, of_node: bool) -> None:
+def _write(txn: Transaction, data: bytes, *, of_node: bool) -> None:
     events, store = _events_of(txn), txn._database.tables_by_id[NODE_EVENTS.id if of_node else EVENTS.id]
     number = next(events.ids)
     txn.write(store, {number: (number, data if of_node else encrypt(events.key, data))})
 
 
-def _place(txn: "Transaction", *, of_node: bool) -> int:
+def _place(txn: Transaction, *, of_node: bool) -> int:
     written = sum(
         len(overlay.writes)
         for store, overlay in txn.by_table.items()
@@ -102,7 +77,7 @@ def _place(txn: "Transaction", *, of_node: bool) -> int:
 
 
 def note_message(
-    txn: "Transaction", database: str, prefix: str, data: bytes, *, is_transactional: bool, of_node: bool
+    txn: Transaction, database: str, prefix: str, data: bytes, *, is_transactional: bool, of_node: bool
 ) -> None:
     """Add a logical message. As in PostgreSQL, a read-only transaction may have one."""
     place = _place(txn, of_node=of_node) if is_transactional else None
@@ -113,7 +88,7 @@ def note_message(
         txn.is_read_only = was_read_only
 
 
-def note_deletions(txn: "Transaction", overlay: Overlay, writes: Mapping[Key, Row | None]) -> None:
+def note_deletions(txn: Transaction, overlay: Overlay, writes: Mapping[Key, Row | None]) -> None:
     """Add the transient rows that some writes are about to delete."""
     store, table = overlay.store, overlay.store.definition
     own = overlay.previous([key for key, row in writes.items() if row is None])
@@ -148,13 +123,13 @@ def _in_written_order(overlay: Overlay, rows: dict[Key, Row]) -> list[tuple[Key,
     return sorted(rows.items(), key=lambda item: places.get(item[0], -len(places)))
 
 
-def _committed_rows(txn: "Transaction", store: StoredTable) -> StoredTable:
+def _committed_rows(txn: Transaction, store: StoredTable) -> StoredTable:
     """A rewrite by DDL turns committed rows into writes. They are not new, unless the stream sends a truncation."""
     altered = None if txn.catalog is None else txn.catalog.altered.get(store.definition.id)
     return store if altered is None or altered.is_truncated or altered.has_new_keys else altered.origin
 
 
-def _write_rows(txn: "Transaction", store: StoredTable, items: list[tuple[Key, Row]]) -> None:
+def _write_rows(txn: Transaction, store: StoredTable, items: list[tuple[Key, Row]]) -> None:
     table = store.definition.id if txn.is_shared(store) else store.name
     of_node = _is_of_node(txn, store.definition)
     data = pack(["rows", _place(txn, of_node=of_node), table, store.shape, *zip(*items, strict=True)])
@@ -167,7 +142,7 @@ def _write_rows(txn: "Transaction", store: StoredTable, items: list[tuple[Key, R
         _write(txn, data, of_node=of_node)
 
 
-def note_definitions(txn: "Transaction", events: Events, before: Dictionary) -> None:
+def note_definitions(txn: Transaction, events: EventState, before: Dictionary) -> None:
     """After a DDL statement, preserve the definitions that it has replaced for the earlier transient rows."""
     changed: dict[bool, list[int | str]] = {}
     for table in events.tables:
@@ -181,7 +156,7 @@ def note_definitions(txn: "Transaction", events: Events, before: Dictionary) -> 
             txn.journal.append((events.tables.update, tables))
 
 
-def _note_values(txn: "Transaction", store: StoredTable, rows: list[Row]) -> None:
+def _note_values(txn: Transaction, store: StoredTable, rows: list[Row]) -> None:
     """A read set cannot name the values of a private table, and must not show any to a confined site."""
     (committed,) = txn.committed_tables([store])
     lists_values = committed is store and not (store.kind is REPLICATED and txn.below.access.admissions)
@@ -199,22 +174,6 @@ def _note_values(txn: "Transaction", store: StoredTable, rows: list[Row]) -> Non
         known |= values
 
 
-def guarded_values(txn: "Transaction") -> tuple[SerializedReads, ...]:
-    """Return `Events.reads` for the read set of a log entry."""
+def guarded_values(txn: Transaction) -> tuple[SerializedReads, ...]:
+    """Return `EventState.reads` for the read set of a log entry."""
     return () if txn.stream_events is None else serialize_reads(txn.stream_events.reads)
-
-
-def check_transient_values(txn: "Transaction", events: Events) -> None:
-    """Raise ConflictError if another commit has taken a unique value of a transient row.
-
-    A subscriber could not insert that row. Certification repeats the check with `guarded_values`.
-    """
-    for store, reads in events.reads.items():
-        if store.changed_at <= events.snapshot:
-            continue
-        if reads.whole:
-            raise constraints.changed_source_conflict(store.name, takes_locks=False)
-        for index, values in reads.values.items():
-            for key in store.lookup(index, values) if store.indexes.get(index.name) is index else ():
-                if key not in txn.by_table[store].writes:
-                    raise constraints.read_conflict(store, key, None)
