@@ -1,9 +1,13 @@
 """The active feature level depends on the log position alone, also after restarts and snapshots."""
 
+import pytest
+
 from exdbsim.checks import Violation
+from exdbsim.engine_machine import EngineMachine
 from exdbsim.runs import first_failure, run_seed
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import IN_CLUSTER
+from exdbsql.cluster.features import LEVEL_5_FORMS, SUPPORTED_LEVEL
 from exdbsql.cluster.replica.agreements import Agreements
 
 
@@ -17,19 +21,26 @@ class Activations(World):
         node = self.rng.choice(self.nodes)
         if not self.faults or not node.up or node.replica.core.phase not in IN_CLUSTER or node.replica.is_leaving:
             return
-        core = node.replica.core
-        if node.replica.feature_level:
-            self.active_from.setdefault(core.cluster, core.applied)
-        elif core.cluster not in self.active_from:
-            node.replica.submit_feature_level(1)
-            self.turn(node)
-        elif core.applied >= self.active_from[core.cluster]:
+        core, level = node.replica.core, node.replica.feature_level
+        positions = self.active_from.setdefault(core.cluster, {})
+        positions.setdefault(level, core.applied)
+        if any(other > level and core.applied >= position for other, position in positions.items()):
             raise Violation(f"node {node.id} has lost the feature level")
+        if isinstance(node.machine, EngineMachine) and node.machine.engine.has_level_5() != (level >= LEVEL_5_FORMS):
+            raise Violation(f"the engine of node {node.id} has another feature level")
+        if level < SUPPORTED_LEVEL:
+            node.replica.submit_feature_level(level + 1)
+            self.turn(node)
 
 
-def test_an_activated_level_stays_active():
-    worlds = [run_seed(seed, kind=Activations, disks=seed % 2 == 1) for seed in range(12)]
-    assert any(world.active_from for world in worlds)
+class WithoutDdl(EngineMachine):
+    ddl_share = 0
+
+
+@pytest.mark.parametrize(("seeds", "options"), [(8, {}), (2, {"machine": WithoutDdl})], ids=["consensus", "engine"])
+def test_an_activated_level_stays_active(seeds, options):
+    worlds = [run_seed(seed, kind=Activations, disks=seed % 2 == 1, **options) for seed in range(seeds)]
+    assert any(SUPPORTED_LEVEL in levels for world in worlds for levels in world.active_from.values())
 
 
 def test_a_snapshot_without_the_level_is_found(monkeypatch):
