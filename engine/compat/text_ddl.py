@@ -35,6 +35,7 @@ from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.values.array_bounds import Restriction, with_restriction
 from exdbsql.schema.versioning.overrides import overriding
 
 STATEMENT: Final = "ddl"
@@ -44,6 +45,7 @@ TRANSACTION: Final = "ddl+txn"
 
 T = TypeVar("T")
 
+_WITHOUT_BOUNDS: Final = Restriction("feature level 5", lambda: False, False, lambda notice: None)
 _LEVEL_1_MARK: Final = "\n/* coercion rules 2 */"
 """Ends each text that is applied under the rules of level 1. A text without it has those of level 0."""
 
@@ -51,7 +53,7 @@ _LEVEL_1_MARK: Final = "\n/* coercion rules 2 */"
 def under_rules_of(texts: Sequence[str], work: Callable[..., T], *arguments: Any, **options: Any) -> T:
     """Call `work`, which applies the logged `texts`, under the rules that they were written under."""
     with overriding(LEVEL_1_RULES if all(text.endswith(_LEVEL_1_MARK) for text in texts) else LEVEL_0_RULES):
-        return work(*arguments, **options)
+        return with_restriction(_WITHOUT_BOUNDS, partial(work, *arguments, **options))
 
 
 def fingerprint(dictionary: Dictionary) -> str:

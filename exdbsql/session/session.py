@@ -135,8 +135,10 @@ class Session:
         block = TransactionBlock(database.engine, self.settings, locks, in_cluster=in_cluster)
         self.block: TransactionBlock = block
         block.early = None if database.replication is None else database.replication.log.early
-        restriction = Restriction(database.engine.has_level_5, in_startup_schema(), self._notice_once)
-        self.restriction = restriction if restriction.is_startup or not restriction.has_level_5() else None
+        restriction = Restriction(
+            "feature level 5", database.engine.has_level_5, in_startup_schema(), self._notice_once
+        )
+        self.restriction = restriction if restriction.is_startup or not restriction.is_met() else None
         guard = self._guard = ConcurrencyGuard(block, self.cancellation, self.restriction, in_cluster=in_cluster)
         self.consistency: Consistency = Consistency(database, block, guard)
         plans = SessionPlans(database, self.settings, block, guard, self.notice)

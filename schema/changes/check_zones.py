@@ -1,7 +1,7 @@
 """Decides which checks compute in the time zone of the writing session (`Check.uses_session_zone`).
 
 A check gets this mark when it begins to read the zone: when it is created, or when its column gets another type. All
-other checks keep the form that earlier releases store. The checks of DISTRIBUTED tables compute in UTC, because their
+other checks keep their stored form. The checks of DISTRIBUTED tables compute in UTC, because their
 rows are tested again on other nodes.
 """
 

@@ -9,7 +9,7 @@ from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import SqlType, array_of
 
 SESSION_ZONE: Final = "session zone"
-"""Ends the stored form of a check with `uses_session_zone`, which needs feature level 5."""
+"""Ends the stored form of a check with `uses_session_zone`."""
 
 
 class DomainCheck(NamedTuple):

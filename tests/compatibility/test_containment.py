@@ -107,6 +107,7 @@ def test_the_optional_fields_that_level_1_lacks():
         "SortKey.schema",
         "Access.admissions",
         "Column.is_virtual",
+        "Check.uses_session_zone",
         "UniqueKey.include",  # Level 1 parses and discards it.
         *storage,
         *("Table.partition_key", "Table.partition_of"),

@@ -48,6 +48,7 @@ LOGGED_BY_THE_RELEASE = [
 ]
 """The release parses these, and rejects them when it applies the log entry. Each succeeds only once."""
 LEVEL_2 = [
+    "CREATE TABLE shifted (a int[] DEFAULT '[0:0]={1}')",
     'CREATE EXTENSION IF NOT EXISTS "plpgsql"',
     "ALTER TABLE t ADD UNIQUE USING INDEX i",
     "CREATE TABLE once (a int, EXCLUDE (a WITH =))",

@@ -12,7 +12,6 @@ from exdbsql.engine.query.runtime import arithmetic
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.threads.decimal_context import new_context
 from exdbsql.schema.types.number_types import read_numeric, with_any_digits
-from exdbsql.schema.values.array_bounds import are_allowed
 from exdbsql.schema.values.numbers import without_exponent
 
 
@@ -95,11 +94,6 @@ def _to_number(_: AnyFunction, text: str, template: str) -> Decimal:
 def _read_any_script(current: AnyFunction, text: str) -> Any:
     """The digits and spaces of all scripts are accepted."""
     return with_any_digits(current, text)
-
-
-@LEVEL_1.replaces(are_allowed)
-def _are_bounds_allowed(_: AnyFunction) -> bool:
-    return False
 
 
 @LEVEL_1.replaces(open_bounds)

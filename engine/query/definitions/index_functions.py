@@ -53,7 +53,7 @@ def index_function(table: Table, definition: IndexDef, dictionary: Dictionary) -
         value_of = partial(ISO_ONLY.run, value_of)
     if _may_read_numbers(bound):
         value_of = partial(with_any_digits, value_of)
-    if any(called_routines(bound)):  # A row has the same key at every feature level.
+    if any(called_routines(bound)):  # A row has the same key in every session.
         value_of = partial(with_restriction, None, value_of)
     parts = tuple(part for _, part in made)
     if is_costly(bound):

@@ -37,7 +37,7 @@ def array_of_elements(context: StatementContext, node: syntax.Expression, elemen
     if target is None:
         unified, target = [operators.resolved(context, node, e, TEXT) for e in unified], TEXT
     kind = array_of(element_type(target, [one.type for one in elements]))
-    # A start-up schema must give the constant defaults that earlier releases stored.
+    # A start-up schema must give the constant defaults that stored data has.
     keeps_nulls = not target.is_array or (in_startup_schema() and all(isinstance(one, Const) for one in unified))
     return python_call(
         arrays.array_of if keeps_nulls else arrays.array_of_arrays, kind, False, "array", *unified, strict=False

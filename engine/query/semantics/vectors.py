@@ -1,6 +1,6 @@
 """Gives int2vector, oidvector and TG_ARGV the lower bound 0.
 
-Their types imply that bound (`is_vector`), because no stored value may have it below feature level 5.
+Their types imply that bound (`is_vector`), because a session may be unable to make an array that has it.
 """
 
 from typing import Final

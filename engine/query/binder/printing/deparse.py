@@ -83,7 +83,7 @@ def _unprintable() -> NotSupportedError:
 
 
 def _type_sql(kind: SqlType) -> str:
-    """A start-up schema must store the texts of earlier releases."""
+    """A start-up schema must give the texts that stored data has."""
     return str(kind) if in_startup_schema() else stored_type_sql(kind)
 
 
