@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.query.functions.conversions import shape_of
-from exdbsql.engine.query.functions.type_versions import Conversion, changed_type, row_types_in
+from exdbsql.engine.query.functions.type_versions import Conversion, changed_type, row_types_in, with_present_name
 from exdbsql.engine.query.semantics.plan_shapes import make_room
 from exdbsql.engine.routines import parts
 from exdbsql.engine.routines.casts import Casts, Typed
@@ -72,7 +72,8 @@ def _as_held(casts: Casts, txn: Transaction, variable: Variable, value: Any) -> 
         return value, declared
     if value is None or not variable.is_row:
         return in_version(casts, txn, casts.present(declared), value), casts.present(declared)
-    kind = value.shape.composite
+    kind = with_present_name(casts.dictionary, value.shape.composite, casts.compiled_for)
+    value = kind.shape(*value.values)
     if any((one.element or one).is_record for one in value.shape.types):
         kind = with_parts(kind, lambda part: casts.present(part) if row_types_in(part) else part)
         shape = shape_of(kind)

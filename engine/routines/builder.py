@@ -364,7 +364,8 @@ class Builder:
                     and value.known_type.name == simple.uses[slot].type.name[:-2]
                 ):
                     with self.guarded(self.guard(sql.inputs), partial(self.assign, variable, sql)):
-                        self._change(variable, parts.appended, self._inlined(sql, simple, value, variable.type.element))
+                        array = variable.declared if self.environment.casts.checks_parts else variable.type
+                        self._change(variable, parts.appended, self._inlined(sql, simple, value, array.element))
                     return True
         return False
 
@@ -476,7 +477,7 @@ def tuple_of(sources: Sequence[str]) -> str:
 
 def _current_casts(sites: Sites) -> Casts:
     """A field of a ``record`` may have a domain that the routine does not depend on."""
-    return Casts(sites.host.names().dictionary)
+    return Casts(sites.host.names().dictionary, checks_parts=sites.environment.casts.checks_parts)
 
 
 def _is_plain_array(kind: SqlType | None) -> bool:

@@ -8,6 +8,7 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.binder import domain_casts
+from exdbsql.engine.query.binder.scalars import field_domains
 from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.functions.conversions import apply_modifiers, can_assign, convert, shape_of
 from exdbsql.engine.query.functions.type_versions import changed_type, in_version, present_type, row_types_in
@@ -63,10 +64,16 @@ class Casts:
 
     Attributes:
         followed: the declared types that contain row types, each with its version in `dictionary`.
+        compiled_for: the definitions from which the declared types come.
+        checks_parts: whether the domains of parsed fields and of appended elements are checked. In the expressions of
+            tables and indexes they are not, because nodes of all releases must accept the same rows.
     """
 
-    def __init__(self, dictionary: Dictionary) -> None:
-        self.dictionary = dictionary
+    def __init__(
+        self, dictionary: Dictionary, compiled_for: Dictionary | None = None, checks_parts: bool = False
+    ) -> None:
+        self.dictionary, self.compiled_for = dictionary, compiled_for or dictionary
+        self.checks_parts = checks_parts
         self.followed: dict[SqlType, SqlType] = {}
         self._versions: dict[int, tuple[Dictionary, Casts | None]] = {}
         self._of_values: dict[tuple[SqlType, SqlType | None], RowFunction | None] = {}
@@ -81,7 +88,7 @@ class Casts:
         """The conversions for other definitions. They are these, unless a followed type differs."""
         known = self._versions.get(id(dictionary))
         if known is None:
-            other = Casts(dictionary)
+            other = Casts(dictionary, self.compiled_for, self.checks_parts)
             other.followed = {one: present_type(dictionary, one, self.dictionary) for one in self.followed}
             make_room(self._versions, _KEPT_VERSIONS)
             known = self._versions[id(dictionary)] = dictionary, None if other.followed == self.followed else other
@@ -122,6 +129,8 @@ class Casts:
                 value = Call(TEXT, value.nullable, "cast", "text({0})", (value,), names=(("text", source.format),))
             value = convert(value, target)
             value = value if target == target.unconstrained else apply_modifiers(value, target, explicit=False)
+            if self.checks_parts:
+                value = field_domains.checked(self.dictionary, value)
         return value if domain is None else domain_casts.checked(self.dictionary, domain, value)
 
     def note_domains(self, declared: SqlType) -> None:

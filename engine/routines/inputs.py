@@ -17,6 +17,7 @@ from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Reference
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.nested_types import has_field_domains
 from exdbsql.schema.types.sql_types import RECORD, SqlType, record_of
 from exdbsql.schema.values.record import Shape
 
@@ -147,6 +148,8 @@ class Simple(NamedTuple):
 def bind_simple(sql: nodes.Sql, variables: VisibleVariables, names: Names, declared: SqlType | None) -> Simple | None:
     """Bind an expression if it reads no table. An untyped literal gets the type `declared`."""
     target = declared and base_and_domain(declared)[0].unconstrained
+    if target and has_field_domains(target):  # The conversion from text checks them.
+        target = None
     with recorded_names() as needed:
         bound = bind_expression(sql.text, variables, names, None, None if target == RECORD else target)
     if bound is None:

@@ -21,7 +21,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ConflictError, Error, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded
-from exdbsql.schema.model.row_types import relation_of
+from exdbsql.schema.model.row_types import relation_of, row_type_name
 from exdbsql.schema.model.search_path import find_type, note_names
 from exdbsql.schema.types.composite_types import Composite, composite_type
 from exdbsql.schema.types.nested_types import is_user_defined, user_types, with_element, with_parts
@@ -35,7 +35,7 @@ def row_types_in(kind: SqlType) -> list[Composite]:
 
 
 def present_type(dictionary: Dictionary, kind: SqlType, former: Dictionary | None = None) -> SqlType:
-    """A type with the dictionary's versions of the enum and row types in it. `former` serves to find renamed tables."""
+    """A type with the dictionary's versions of the enum and row types in it. `former` serves to find renamed types."""
     present = partial(present_type, dictionary, former=former)
     if kind.element is not None:
         return kind if present(kind.element) == kind.element else with_element(kind, present)
@@ -53,11 +53,33 @@ def present_type(dictionary: Dictionary, kind: SqlType, former: Dictionary | Non
 
 def _row_type(dictionary: Dictionary, name: str, former: Dictionary | None = None) -> Composite | None:
     found, relation = find_type(dictionary, name), relation_of(name)
-    if found is None and former and (old := former.tables.get(relation)) and (new := dictionary.table_by_id(old.id)):
-        found = find_type(dictionary, new.name)
-    elif relation in dictionary.views:
+    if found is None and former and (renamed := _new_name(dictionary, name, former)):
+        return _row_type(dictionary, renamed)
+    if relation in dictionary.views:
         found = dictionary.binder.view_row_type(dictionary, dictionary.views[relation])
     return found if isinstance(found, Composite) else None
+
+
+def _new_name(dictionary: Dictionary, name: str, former: Dictionary) -> str | None:
+    """The name of a row type of `former`, if the type has been renamed since."""
+    relation = relation_of(name)
+    if old := former.tables.get(relation):
+        new = dictionary.table_by_id(old.id)
+        return row_type_name(new.name) if new and new.name != relation else None
+    seed, seed_of = former.oid_of.owner_seed(relation), dictionary.oid_of.owner_seed
+    if find_type(dictionary, name) and seed_of(relation) == seed:
+        return None
+    return next((row_type_name(one) for one in (*dictionary.types, *dictionary.views) if seed_of(one) == seed), None)
+
+
+def with_present_name(dictionary: Dictionary, kind: Composite, former: Dictionary) -> Composite:
+    """A version of a row type under the name that the type has now. Another type may have taken its former name."""
+    renamed = _new_name(dictionary, kind.name, former)
+    if renamed is None:
+        return kind
+    successor = _row_type(dictionary, kind.name)
+    is_original = successor is None or successor != kind == _row_type(former, kind.name)
+    return composite_type(renamed, kind.members, kind.source) if is_original else kind
 
 
 def _spellings(dictionary: Dictionary, name: str) -> list[tuple[str, ...]]:

@@ -74,6 +74,7 @@ class CallStack:
         loops: the running FOR loops over queries, with None for one whose rows are complete.
         handlers: the number of open exception blocks.
         executed_ddl: see `RoutineHost`.
+        initial_dictionary: the session's definitions when the outermost running routine was called.
     """
 
     def __init__(self, session: RoutineSession) -> None:
@@ -84,6 +85,7 @@ class CallStack:
         self.loops: list[LoopRows | None] = []
         self.handlers = 0
         self.executed_ddl: deque[tuple[Dictionary, DdlStatement, Dictionary]] = deque(maxlen=_KEPT_DDL)
+        self.initial_dictionary: Dictionary | None = None
         self._session, self._block, self._locks = session, session.block, session.coordination
 
     def run(self, activation: Activation, function: Callable[..., Any], txn: Transaction, inputs: Sequence[Any]) -> Any:
@@ -104,7 +106,7 @@ class CallStack:
             if depth == 1:
                 if txn.former is not None and txn.given_values.path != self._session.block.given_values.path:
                     raise ConflictError("a routine cannot run again, because the role or the search path has changed")
-                self._locks.in_routine = True
+                self._locks.in_routine, self.initial_dictionary = True, self._session.plans.catalog.dictionary
             frames = activation.frames = activation.frames + caller.frames + (STATEMENT_FRAMES if caller.running else 0)
             if frames < _SEGMENT_FRAMES and depth <= MAX_DEPTH:
                 return function(txn, *inputs)
@@ -119,7 +121,7 @@ class CallStack:
             if start is not None:
                 txn.statement_start = start
             if depth == 1:
-                self._locks.in_routine, self.unused, self.handlers = False, None, 0
+                self._locks.in_routine, self.unused, self.handlers, self.initial_dictionary = False, None, 0, None
                 if self.executed_ddl:
                     self.executed_ddl.clear()
             if self.loops:

@@ -24,6 +24,7 @@ from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.session.routines.call_stack import CallStack
 from exdbsql.session.routines.context import RoutineSession
+from exdbsql.session.routines.stale_records import refuse_stale_records
 from exdbsql.session.streams import is_small
 from exdbsql.session.transactions.statement_restart import run_routing
 
@@ -83,6 +84,7 @@ class NestedPlan:
             what = "SELECT FOR UPDATE" if planned.shape.kind == "SELECT" else planned.shape.kind
             raise NotSupportedError(f"{what} is not allowed in a non-volatile function")
         self._authorize(planned)
+        refuse_stale_records(self._session, self._stack, self.sql, planned.tables, uses)
         statement = planned.statement
         if self._bound is None or bound.statement is not self._bound.statement:
             self.record, self._only_inserts = record_shape(statement.columns or ()), planned.only_inserts

@@ -79,6 +79,39 @@ def test_a_record_that_was_read_without_locks(s, read):
     assert s.run(s.two, "TABLE log") == [(5050,)]
 
 
+@pytest.mark.parametrize(
+    ("locks", "insert"),
+    [
+        ("optimistic", "INSERT INTO account SELECT e.*"),
+        ("optimistic", "INSERT INTO account VALUES (e.*)"),
+        ("optimistic", "EXECUTE 'INSERT INTO account SELECT ($1).*' USING e"),
+        ("optimistic", "MERGE INTO account USING (SELECT) s ON false WHEN NOT MATCHED THEN INSERT VALUES (e.*)"),
+        ("DEFAULT", "INSERT INTO account SELECT e.*"),
+    ],
+)
+def test_a_record_is_not_inserted_into_moved_columns(s, locks, insert):
+    s.set(f"row_locks = {locks}")
+    s.run(s.one, *TABLE[:3], "SELECT pg_advisory_lock(1)")
+    body = f"TABLE account INTO e; e.id := 2; INSERT INTO log VALUES (1); COMMIT; PERFORM pg_advisory_xact_lock(1); {insert}"
+    block = f"DO $$ DECLARE e record; BEGIN {body}; END $$"
+    finish = s.blocked(s.two, block)
+    s.run(s.one, "ALTER TABLE account DROP legacy, ADD n int", "SELECT pg_advisory_unlock(1)")
+    with pytest.raises(exdbsql.ConflictError, match="table account was changed during the call"):
+        finish()
+    assert s.run(s.two, "DELETE FROM log", block, "TABLE account ORDER BY 1") == [(n, 5050, 7, None) for n in (1, 2)]
+
+
+@pytest.mark.parametrize(("change", "row"), [("DROP legacy, ADD n int", (5050, 7)), ("ADD n int", (0, 5050, 7))])
+def test_an_autocommit_call_inserts_its_record_by_column(s, change, row):
+    s.set("row_locks = optimistic")
+    s.run(s.one, *TABLE[:3], "SELECT pg_advisory_lock(1)")
+    body = "TABLE account INTO e; e.id := 2; PERFORM pg_advisory_xact_lock(1); INSERT INTO account SELECT e.*"
+    finish = s.blocked(s.two, f"DO $$ DECLARE e record; BEGIN {body}; END $$")
+    s.run(s.one, f"ALTER TABLE account {change}", "SELECT pg_advisory_unlock(1)")
+    finish()
+    assert s.run(s.two, "SELECT * FROM account WHERE id = 2") == [(2, *row, None)]
+
+
 @pytest.fixture
 def con():
     with closing(exdbsql.connect()) as con:
@@ -117,3 +150,21 @@ def test_a_value_that_does_not_convert_changes_nothing(con, body):
     with pytest.raises(exdbsql.ProgrammingError, match="type account was changed during the call"):
         con.execute("SELECT * FROM f()")
     assert con.execute("TABLE account").fetchall() == [(1, 0, 5050, 7)]
+
+
+@pytest.mark.parametrize(
+    ("kind", "ddl", "expected"),
+    [
+        ("t", "ALTER TABLE t RENAME TO u; ALTER TABLE u DROP a; ALTER TABLE u ADD c int", "(2,)"),
+        ("t", "ALTER TABLE t RENAME TO u; CREATE TABLE t (b int)", "(1,2)"),
+        ("t", "ALTER TABLE t RENAME TO u; CREATE TABLE t (b int, c int); r := (3, 4); ALTER TABLE t DROP b", "(4)"),
+        ("pair", "ALTER TYPE pair RENAME TO u; ALTER TYPE u DROP ATTRIBUTE a", "(2)"),
+        ("v", "ALTER VIEW v RENAME TO u; CREATE OR REPLACE VIEW u AS SELECT 1 a, 2 b, 3 c; TABLE u INTO r", "(1,2,3)"),
+    ],
+)
+def test_a_row_follows_its_renamed_type(con, kind, ddl, expected):
+    for sql in "TABLE t (a int, b int)", "TYPE pair AS (a int, b int)", "VIEW v AS SELECT 1 a, 2 b":
+        con.execute(f"CREATE {sql}")
+    body = f"DECLARE r {kind} := (1, 2); BEGIN {ddl}; RETURN r::text; END"
+    con.execute(f"CREATE FUNCTION f() RETURNS text LANGUAGE plpgsql AS '{body}'")
+    assert con.execute("SELECT f()").fetchall() == [(expected,)]
