@@ -9,7 +9,12 @@ from exdbsql.engine.query.ir.expressions import Call, Clock, Compare, Const, Exp
 from exdbsql.engine.query.ir.plan import rewrite, walk
 from exdbsql.engine.query.ir.volatility import called_routines, differs_per_call, needs_session
 from exdbsql.engine.query.semantics import operators
-from exdbsql.engine.query.semantics.collation_derivation import is_collatable, uses_collations, with_merged_collation
+from exdbsql.engine.query.semantics.collation_derivation import (
+    COLLATE,
+    is_collatable,
+    uses_collations,
+    with_merged_collation,
+)
 from exdbsql.engine.query.semantics.routine_bodies import SqlArguments, body_statements
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.engine.query.semantics.single_evaluation import may_be_repeated
@@ -60,6 +65,9 @@ def inlined(binder: ExpressionBinder, call: RoutineCall, args: Sequence[Expr]) -
         return None
     if not (_keeps_volatility(routine, body, args) and _uses_each_safely(routine, body, args)):
         return None
+    keeps_results = outer.computes_stored_values or any(map(outer.is_indexed, context.inlining))
+    if not keeps_results and _has_own_collation(body, args):
+        return None
     outer.requirements += context.requirements
     texts = list(filter(is_collatable, args)) if uses_collations(outer.dictionary) else []
     if len(texts) > 1 and outer.dictionary.collations:
@@ -83,6 +91,12 @@ def _only_expression(routine: Routine) -> tuple[str, syntax.Expression] | None:
     if has_clauses or isinstance(value, syntax.Star) or any(isinstance(node, syntax.Query) for node in inside):
         return None
     return statements[0].text, value
+
+
+def _has_own_collation(body: Expr, args: Sequence[Expr]) -> bool:
+    """Whether the body names a collation. Inlined, it would reach the caller or conflict with that of an argument."""
+    given = {id(part) for part in walk(tuple(args))}
+    return any(type(one) is Call and one.name == COLLATE and one.names and id(one) not in given for one in walk(body))
 
 
 def _keeps_volatility(routine: Routine, body: Expr, args: Sequence[Expr]) -> bool:
