@@ -138,7 +138,7 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
         memory_limit=database.engine.memory_limit,
         table_budget=database.engine.placement.budget,
         disk=_disk(database.engine.disk),
-        discarded_files=() if database.replication is None else database.replication.saved_scripts(),
+        discarded_files=_discarded_files(database),
         cluster=cluster,
         tables=tuple(_tables(database, user)) if tables else (),
         connections=ConnectionStatus(
@@ -154,6 +154,14 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
             for role_id, one in list(statistics.slow)
         ),
     )
+
+
+def _discarded_files(database: MonitoredDatabase) -> tuple[str, ...]:
+    try:
+        return () if database.replication is None else database.replication.saved_scripts()
+    except OSError as problem:  # The status must still report a failing disk.
+        database.engine.disk.noted(problem)
+        return ()
 
 
 def _oldest_snapshot(database: MonitoredDatabase) -> SnapshotStatus | None:
