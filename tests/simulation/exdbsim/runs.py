@@ -39,6 +39,7 @@ from exdbsim.range_world import RangeWorld
 from exdbsim.reads import Leases, Reads, WildClocks
 from exdbsim.regrets import Regrets
 from exdbsim.repairs import Repairs
+from exdbsim.sectors import Sectors
 from exdbsim.sequence_world import SequenceWorld
 from exdbsim.serial_key_world import SerialKeyWorld
 from exdbsim.sick_world import SickWorld
@@ -96,6 +97,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "wildclocks": lambda seed, trace: WildClocks(seed, trace=trace),
     "regrets": lambda seed, trace: Regrets(seed, trace=trace),
     "repairs": lambda seed, trace: Repairs(seed, trace=trace),
+    "sectors": lambda seed, trace: Sectors(seed, trace=trace),
     "cramped": lambda seed, trace: Cramped(seed, trace=trace),
     "paced": lambda seed, trace: Paced(seed, trace=trace),
     "backlogged": lambda seed, trace: Backlogged(seed, trace=trace, disks=seed % 2 == 1),
