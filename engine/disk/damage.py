@@ -64,7 +64,7 @@ class DamagedFiles:
         return bool(self._failed) or monotonic() < self._failing_until
 
     def note(self, problem: BaseException, *, is_final: bool = False) -> None:
-        """Note an error after which no file must be replaced. A final one counts until the database is closed."""
+        """Note an error that needs no replacement of a file. A final one counts until the database is closed."""
         if classify(problem) in (Fault.FAILED, *DAMAGE):
             with self._lock:
                 is_new = is_final or monotonic() >= self._failing_until

@@ -204,7 +204,8 @@ class Rocks:
     ) -> None:
         forks.register(self)
         self.folder, self.damaged = folder, damaged
-        self._counted_errors = self._reported_errors = 0
+        self._counted_errors = self._reported_errors = self._errors_without_space = 0
+        self._lacked_space = False
         options = _options(memory_bytes, _call(_base_options, folder))
         if keeps_files_open:
             options.set_max_open_files(-1)
@@ -277,25 +278,33 @@ class Rocks:
         except Exception as problem:  # noqa: BLE001  # as in `Cursor.read`
             if _STALL not in str(problem):
                 self._refusal(problem)
-        # The counter rises before the line is written, so a line is missed only at the next call.
+        # The counter rises before the line is written, so a line counts as lost only at the next call.
         overdue, self._counted_errors = self._counted_errors, self.figure("background-errors")
+        if may_lack_space or self._lacked_space:  # Space may have been freed since these errors.
+            self._errors_without_space = self._counted_errors
+        self._lacked_space = may_lack_space
         if self.has_failed or self._counted_errors <= self._reported_errors:
             return
-        try:
-            lines = (self.folder / "LOG").read_text("utf-8", "replace")
-        except OSError as problem:
-            raise self.error(problem) from None
-        for cause, number in _BACKGROUND_ERROR.findall(lines):
+        for cause, number in _BACKGROUND_ERROR.findall(self._own_log()):
             if int(number) > self._reported_errors:
                 self._reported_errors = int(number)
                 self.error(Exception(cause))
         if overdue > self._reported_errors:
             self._reported_errors = overdue
-            if not may_lack_space:
+            if overdue > self._errors_without_space:
                 self.error(self.buffers.failure or OSError(f"a flush or a compaction in {self.folder} has failed"))
         if self.damaged_paths():  # This also lifts the limits on files that await a compaction.
             with suppress(Exception):  # the option applies even if RocksDB cannot write its file
                 self._database.set_options({"disable_auto_compactions": "true"})
+
+    def _own_log(self) -> str:
+        """An unreadable log counts as empty, because it must not prevent the renewal that replaces it."""
+        try:
+            return (self.folder / "LOG").read_text("utf-8", "replace")
+        except OSError as problem:
+            if classify(problem) is Fault.NO_DESCRIPTOR:
+                raise disk_error(problem) from None
+            return ""
 
     def write(self, prefix: bytes, pairs: list[tuple[bytes, bytes | None]]) -> tuple[int, int]:
         """Store or delete keys under a prefix. Return the bytes written and the number of deletions."""
@@ -370,6 +379,8 @@ class Rocks:
 
     def ingest(self, paths: list[Path]) -> bool:
         """Move results of `file_writer` into the database. Return False if that fails, or if a copy lacks them now."""
+        if not (paths and all(map(os.path.exists, paths))):  # An interrupted call may have moved them.
+            return False
         options = rocksdict.IngestExternalFileOptions()
         options.set_move_files(True)
         options.set_allow_blocking_flush(False)  # That wait would hold the GIL, and never end if the flush fails.

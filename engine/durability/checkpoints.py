@@ -392,7 +392,9 @@ class Checkpoints:
             self._space.retry()
             self._ticker.start()
         disk = self._database.disk
-        if classify(error) is Fault.FAILED and disk.failure is None and not self._log.has_failed:
+        # These failures have their own reports. That of a flush knows the cause, which may be only a quota.
+        is_reported = disk.failure or self._log.has_failed or (disk.is_open and disk.rocks.buffers.failure)
+        if classify(error) is Fault.FAILED and not is_reported:
             unfinished = self._log.folder / "*.checkpoint.new"
             disk.damaged_files.report(
                 unfinished, f"no checkpoint could be written: {error.message}", is_unwritable=True

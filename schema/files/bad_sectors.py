@@ -22,7 +22,7 @@ _READ_BYTES: Final = 1 << 20
 
 
 class Retries:
-    """The time that one repair spends on failed reads before it gives up their data. Only time tells that they last."""
+    """Limits the time for which one repair repeats failed reads, which may be transient, before it discards data."""
 
     def __init__(self, is_closing: Callable[[], bool] = bool) -> None:
         self._waited_s, self._is_closing = 0.0, is_closing

@@ -40,13 +40,8 @@ _BY_STATE: Final = {state: fault for fault, state in _STATES.items()}
 _NAMES: Final = {
     Fault.NO_SPACE: ("ENOSPC", "EDQUOT"),
     Fault.NO_DESCRIPTOR: ("EMFILE", "ENFILE"),
-    Fault.UNREADABLE: (
-        "EIO",
-        "ENODATA",
-        "EILSEQ",
-        "EBADMSG",
-        "EUCLEAN",
-    ),  # Linux has the others for media and checksums
+    # Linux reports medium errors and the file system's wrong checksums with the last four.
+    Fault.UNREADABLE: ("EIO", "ENODATA", "EILSEQ", "EBADMSG", "EUCLEAN"),
 }
 _BY_NUMBER: Final = {
     getattr(errno, name): fault for fault, names in _NAMES.items() for name in names if hasattr(errno, name)

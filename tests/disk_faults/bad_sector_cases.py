@@ -11,6 +11,7 @@ from test_containment_of_damage import create, opened, short_ticks_and_default_b
 import exdbsql
 from exdbsql.backup.salvage import salvage
 from exdbsql.engine.disk import damage, renewal
+from exdbsql.engine.disk.sorted_files import SortedFiles
 from exdbsql.engine.log.wal import GAP, WriteAheadLog
 from exdbsql.monitoring.status import database_status
 from exdbsql.schema.files import bad_sectors
@@ -134,6 +135,57 @@ def test_a_manifest_whose_sync_has_failed_is_given_up(tmp_path, monkeypatch):
         eventually(lambda: disk.files != files and condition(con) == ("healthy", True))
         con.execute("INSERT INTO late VALUES (3)")
         assert con.execute("SELECT sum(id) FROM late").fetchall() == [(6,)]
+
+
+def fail_a_flush(con, disk, error):
+    con.execute("INSERT INTO late VALUES (2)")
+    with failing(disk.files, "write", "*/@(*.sst|LOG)", error=error):
+        disk.rocks.buffers.begin_flush()
+        eventually(lambda: disk.rocks.figure("background-errors") > 1)
+
+
+def test_the_end_of_a_full_disk_is_no_failure(tmp_path):
+    create(tmp_path, 1)
+    with opened(tmp_path) as (con, disk):
+        disk._renewing.stop()
+        fail_a_flush(con, disk, errno.ENOSPC)
+        eventually(lambda: not disk.rocks.buffers.waiting())
+        (disk.files / "LOG").write_text("")  # The disk had no room for the causes.
+        for may_lack_space in True, False, False:
+            disk.rocks.report_background_errors(may_lack_space)
+        assert condition(con) == ("healthy", True)
+
+
+@pytest.mark.parametrize("error", [errno.EDQUOT, errno.EIO])
+def test_a_checkpoint_whose_flush_exceeds_a_quota_is_no_failure(tmp_path, error, caplog):
+    create(tmp_path, 1)
+    with opened(tmp_path) as (con, disk):
+        con.execute("INSERT INTO late VALUES (2)")
+        with failing(disk.files, "write", "table", error=error):
+            with pytest.raises(exdbsql.OperationalError):
+                con.execute("CHECKPOINT")
+            eventually(lambda: "no checkpoint" in caplog.text and disk.rocks._reported_errors > 1)
+            assert disk.damaged_files.is_failing == (error == errno.EIO)
+
+
+def test_an_ingestion_that_is_repeated_after_an_interrupt_is_no_failure(tmp_path):
+    create(tmp_path, 1)
+    with opened(tmp_path) as (con, disk):
+        files = SortedFiles(disk)
+        files.add(disk.new_space(), [(b"key", b"value")])
+        files.finish()
+        assert (files.ingest(), files.ingest(), condition(con)) == (True, False, ("healthy", True))
+
+
+def test_a_bad_sector_in_the_log_of_rocksdb_prevents_no_renewal(tmp_path, monkeypatch):
+    monkeypatch.setattr(damage, "FAILURE_S", 0.1)
+    create(tmp_path, 1)
+    with opened(tmp_path) as (con, disk):
+        disk._renewing.stop()
+        fail_a_flush(con, disk, errno.EIO)
+        with failing(files := disk.files, "read", "*/LOG"):
+            disk.damaged_files.report(files, "a table file is damaged")
+            eventually(lambda: not disk._renew() and disk.files != files and condition(con) == ("healthy", True))
 
 
 @pytest.mark.parametrize(
