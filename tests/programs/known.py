@@ -91,7 +91,11 @@ def first_of_several_mistakes(d):
     """Both refuse a statement with two mistakes, but check them in another order, such as SET before WHERE."""
     if d.expected.message.startswith("cannot alter type of a column used"):
         return d.actual.sqlstate == "42804" or d.actual.sqlstate.startswith("22")
+    if d.actual.message.startswith("cannot alter type of a column used"):
+        return d.expected.sqlstate == "42804"
     states = {d.expected.sqlstate, d.actual.sqlstate}
+    if states == {"42703", "42P01"}:
+        return d.statement.startswith("UPDATE") and "(SELECT" in d.statement
     return len(states) == 2 and states <= {"42703", "42883", "42804", "22P02", "22007", "22008", "428C9", "55000"}
 
 
@@ -148,7 +152,7 @@ def action_before_check(d):
         return False
     if remaining := re.match(r'update or delete .* constraint "(.+)" on table "(.+)"', d.expected.message):
         name, table = remaining.groups()
-    elif re.match(r"MERGE .* THEN DELETE", d.statement):
+    elif re.match(r"MERGE .* THEN DELETE|UPDATE \S+ SET id = id \+", d.statement):
         table, name = re.findall(r'"(.+?)"', d.expected.message)[:2]
     else:
         return False
@@ -156,6 +160,15 @@ def action_before_check(d):
     keys = d.session.require(FOREIGN_KEYS.format(table))
     has_action = any(acts == b"t" for _, acts, _ in keys)
     return has_action and [d.session.require(query.decode()) for key, _, query in keys if key.decode() == name] == [[]]
+
+
+@known
+def merge_as_writer_of_all_data(d):
+    """A fault of PostgreSQL 15: `pg_write_all_data` adds no privilege if the role has another one that MERGE needs."""
+    roles = [step for step in d.steps if re.match(r"(RE)?SET (LOCAL )?ROLE", step)]
+    is_denied = d.statement.startswith("MERGE") and d.expected.message.startswith("permission denied for table")
+    may_read = not any(re.match(r"REVOKE (SELECT|ALL)", step) for step in d.steps)
+    return is_denied and may_read and roles[-1:] == ["SET ROLE pg_write_all_data"]
 
 
 @known

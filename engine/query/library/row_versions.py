@@ -27,7 +27,9 @@ _recent_keys: Final[dict[int, tuple[Any, ...]]] = {}
 
 def row_identifier(*key: Any) -> int:
     """The ``ctid`` of a key. Non-negative integers keep their order, so row ids follow a node's order of insertion."""
-    if type(key[0]) is tuple:  # The scan of a partitioned table has the key in one column.
+    # The scan of a partitioned table has the key in one column. A tuple of one value is a dropped primary key, which
+    # must differ from the row id with that value.
+    if type(key[0]) is tuple and len(key[0]) > 1:
         key = key[0]
     if len(key) == 1 and type(key[0]) is int and key[0] >= 0:
         return key[0]

@@ -32,6 +32,21 @@ def test_an_identifier_finds_its_row(con, form):
         assert con.execute("SELECT id FROM t WHERE ctid = ?", (place,)).fetchall() == [(key,)]
 
 
+@pytest.mark.parametrize("key", ["id", "name", "id, name"])
+@pytest.mark.parametrize("is_partitioned", [False, True])
+def test_identifiers_after_a_primary_key_is_dropped(con, key, is_partitioned):
+    con.execute(
+        f"CREATE TABLE d (id int, name text, PRIMARY KEY ({key}))" + f" PARTITION BY RANGE ({key})" * is_partitioned
+    )
+    if is_partitioned:
+        con.execute("CREATE TABLE leaf PARTITION OF d DEFAULT")
+    con.execute("INSERT INTO d VALUES (1, 'a'), (2, 'b')")
+    con.execute("ALTER TABLE d DROP CONSTRAINT d_pkey")
+    con.execute("INSERT INTO d VALUES (3, 'c')")
+    for number, place in con.execute("SELECT id, ctid FROM d").fetchall():
+        assert con.execute("DELETE FROM d WHERE ctid = ? RETURNING id", (place,)).fetchall() == [(number,)]
+
+
 def test_a_given_identifier_without_a_primary_key(con):
     con.execute("INSERT INTO log SELECT 1 FROM generate_series(1, 500)")
     (place,) = con.execute("SELECT max(ctid)::text FROM log").fetchone()
