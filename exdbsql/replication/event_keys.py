@@ -1,4 +1,4 @@
-"""The prefix of a command with the key of its events (:mod:`exdbsql.engine.txn.system.stream_events`). It precedes all else."""
+"""The outermost prefix of a command: the key of its events (:mod:`exdbsql.engine.txn.system.stream_events`)."""
 
 from typing import Final
 
