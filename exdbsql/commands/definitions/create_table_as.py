@@ -1,7 +1,7 @@
 """CREATE TABLE AS: creates a table and inserts the result of a query in one transaction.
 
-As in PostgreSQL, the table has no constraints but those of its domains. The query runs only on this node. Other nodes receive a CREATE TABLE
-statement and the rows.
+As in PostgreSQL, the table has no constraints but those of its domains. The query runs only on this node. Other nodes
+receive a CREATE TABLE statement and the rows.
 """
 
 from collections.abc import Callable, Iterable

@@ -6,12 +6,14 @@ from exdbsql.engine.query.binder.simple_expressions import bind_expression
 from exdbsql.engine.query.ir.expressions import Const, Param
 from exdbsql.engine.txn.routine_host import Variable
 from exdbsql.schema.errors import Error
+from exdbsql.schema.types.composite_types import Attribute, composite_type
 from exdbsql.schema.types.sql_types import INTEGER, TEXT, array_of, record_of
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.record import Shape
 from tests.engine.query.golden import Session
 
 PAIR = record_of([("id", INTEGER), ("name", TEXT)])
+ROW_TYPE = composite_type("t", [Attribute(*one) for one in PAIR.attributes])
 VALUES = {
     "n": (INTEGER, 2),
     "name": (TEXT, "variable"),
@@ -42,7 +44,7 @@ def session():
 
 
 def run(session, sql, on_conflict="error"):
-    bound, uses = session.planner.prepare_nested(sql, Variables(on_conflict), {"added": PAIR})
+    bound, uses = session.planner.prepare_nested(sql, Variables(on_conflict), {"added": ROW_TYPE})
     txn = session.database.begin()
     try:
         return bound.statement.run(txn, ([(2, "x"), (9, "y")], *(VALUES[one.key][1] for one in uses)))

@@ -301,7 +301,7 @@ def test_what_an_expression_raises_over_rows_is_a_verdict(
     def fails(row: object) -> Any:
         raise ValueError("no such thing")
 
-    failing = replace(definition_compiler.compiler(), accepted_function=lambda table, catalog: fails)
+    failing = replace(definition_compiler.compiler(), accepted_function=lambda table, catalog, checks: fails)
     monkeypatch.setattr(definition_compiler, "_compiler", failing)
     cluster.position += 1
     for db in cluster.nodes:

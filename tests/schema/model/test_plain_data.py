@@ -10,10 +10,10 @@ from exdbsql.schema.model.plain_data import fields_to_wire, from_wire, to_wire
 from exdbsql.schema.model.routines import Argument, Routine
 from exdbsql.schema.model.table import Check, Exclusion, ForeignKey, ReferentialAction, Sequence, UniqueKey
 from exdbsql.schema.model.wire import table_to_wire
+from exdbsql.schema.types.domain_types import DomainCheck
 from exdbsql.schema.types.sql_types import BIGINT
 
 FORMS = [
-    (Check(name="c", expression="a > 0"), ["c", "a > 0", True]),
     (Exclusion(operators=("=",), deferrable=True), [["="], True, False]),
     (UniqueKey(name="k", columns=("a",), nulls_not_distinct=True), ["k", ["a"], False, False, True, False, []]),
     (
@@ -42,7 +42,15 @@ def test_stored_form(definition, packed):
 @pytest.mark.parametrize("packed", [None, ["c", "a"], ["c", "a", True, True], ["c", 1, True], {"other": "c"}])
 def test_malformed_data_is_refused(packed):
     with pytest.raises((KeyError, TypeError, ValueError)):
-        from_wire(Check, packed)
+        DomainCheck.from_wire(packed)
+    with pytest.raises((KeyError, TypeError, ValueError)):
+        from_wire(Check, [*packed, False] if isinstance(packed, list) else packed)
+
+
+@pytest.mark.parametrize("mark", [[], ["session zone"]])
+def test_stored_form_of_a_check(mark):
+    check, packed = DomainCheck("c", "a > 0", uses_session_zone=bool(mark)), ["c", "a > 0", True, *mark]
+    assert (check.to_wire(), DomainCheck.from_wire(packed)) == (packed, check)
 
 
 def test_only_a_key_with_include_stores_that_field():
