@@ -23,6 +23,7 @@ from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
 from exdbsql.schema.types.type_names import is_built_in, read_declared_type
 from exdbsql.schema.types.utility_reader import UtilityReader
+from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
 def read_create_domain(reader: UtilityReader) -> CreateDomain:
@@ -39,7 +40,8 @@ def read_create_domain(reader: UtilityReader) -> CreateDomain:
             domain, sets_default = _with_default(reader, domain), True
         elif reader.next_is("collate"):
             collation = read_collation(reader, base)
-            is_inert = collation in CODE_POINT_COLLATIONS and domain.collation is None
+            inert = CODE_POINT_COLLATIONS if in_startup_schema() else ("default",)  # Its definitions must not change.
+            is_inert = collation in inert and domain.collation is None
             domain = domain if is_inert else replace(domain, collation=collation)
         else:
             domain = _with_constraint(reader, domain)
