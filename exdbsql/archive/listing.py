@@ -6,8 +6,8 @@ from itertools import chain, groupby
 from typing import Final, NamedTuple
 
 from exdbsql.archive.clock_steps import find_step
-from exdbsql.archive.layout import NEVER, Series
-from exdbsql.archive.reading import Warn, by_node, commit_id, recorded_commits, seek
+from exdbsql.archive.layout import NEVER, Point, Series
+from exdbsql.archive.reading import Warn, by_node, commit_id, noting_other_key, recorded_commits, seek
 from exdbsql.backup.verify import shown_name
 from exdbsql.engine.history.records import Commit
 from exdbsql.schema.model.delta import delta_from_wire
@@ -38,27 +38,40 @@ class Summary(NamedTuple):
 def summaries(line: list[Series], since_us: int, until_us: int, note: Warn, warn: Warn) -> Iterator[Summary]:
     """Yield each commit of a timeline once. Only the origin of a replicated commit knows its node-local changes.
 
-    `note` is told of damage, and `warn` of clock steps that affect the two times.
+    `note` is told of damage, and `warn` of clock steps and former keys that affect the two times.
     """
     steps = [find_step(own, time_us) for own in by_node(line) for time_us in {since_us, until_us} - {0, NEVER}]
     for description in sorted({step.description for step in steps if step}):
         warn(f"--since and --until may miss commits, because {description}")
     times, stop_us = range(since_us, until_us + 1), NEVER if any(steps) else until_us
-    merged = heapq.merge(*(_of_series(one, times, stop_us, note) for one in line), key=lambda one: one.order)
+    merged = heapq.merge(*(_of_series(one, times, stop_us, note, warn) for one in line), key=lambda one: one.order)
     for _, group in groupby(merged, key=lambda one: one.id):
         copies = list(group)
         if changes := list(dict.fromkeys(chain.from_iterable(one.changes for one in copies))):
             yield min(copies, key=lambda one: one.time_us)._replace(changes=changes)
 
 
-def _of_series(series: Series, times: range, stop_us: int, note: Warn) -> Iterator[Summary]:
-    for commit in recorded_commits(series, seek(series, lambda point: point.time_us < times.start), note, skips=True):
+def _of_series(series: Series, times: range, stop_us: int, note: Warn, warn: Warn) -> Iterator[Summary]:
+    start = seek(series, lambda point: point.time_us < times.start)
+    if start.time_us < times.start and _needs_other_key(series, start):  # Its commits may all precede the period.
+        warn(f"--since may miss commits, because {series.store.describe(series.name(start))} needs another key")
+        if (following := next((one for one in series.starts(start) if one > start), None)) is None:
+            return
+        start = following
+    for commit in recorded_commits(series, start, note, skips=True):
         if commit.time_us > stop_us:
             return
         if commit.time_us in times:
             entry, serial = commit.position
             order = entry, not commit.is_entry, commit.time_us if series.in_cluster else serial
             yield Summary(order, commit_id(series, commit), commit.time_us, commit.role, list(_changes(commit)))
+
+
+def _needs_other_key(series: Series, start: Point) -> bool:
+    refusals: list[str] = []
+    with noting_other_key(refusals.append):
+        next(recorded_commits(series, start, bool, skips=False), None)
+    return bool(refusals)
 
 
 def _changes(commit: Commit) -> Iterator[Change]:

@@ -150,6 +150,19 @@ def test_each_key_alone_restores_its_period(archive):
             archive.write(con, f"CREATE TABLE t{n} ()")
         assert len(archive.restored(identity=identity)) == n == len(archive.objects("backups")) - 1
     assert [len(archive.restored(**moment)) for moment in moments] == [0, 1, 2]
+    since = moments[2]["to"].isoformat()
+    assert len(archive.history("--since", since)) == 1
+
+
+def test_the_history_after_a_gap_needs_no_former_key(archive):
+    with archive.connect(recipients=[str(pytest.importorskip("pyrage").x25519.Identity.generate().to_public())]) as con:
+        archive.write(con, CREATE, INSERT, INSERT)
+    archive.objects()[0].unlink()
+    with archive.connect() as con:
+        eventually(lambda: archive.status(con).gap_end)
+        (since,) = con.execute("SELECT clock_timestamp()").fetchone()
+        archive.write(con, INSERT)
+    assert len(archive.history("--since", since.isoformat())) == 1
 
 
 @pytest.mark.slow

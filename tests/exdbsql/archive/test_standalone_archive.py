@@ -266,3 +266,12 @@ def test_sql_shows_a_failing_archive(archive, monkeypatch):
         eventually(lambda: con.execute(query).fetchall() == [("on", True, False, "done")])
         con.execute("SELECT pg_stat_reset_shared('archiver')")
         assert con.execute("SELECT failed_count, last_failed_time FROM pg_stat_archiver").fetchall() == [(0, None)]
+
+
+def test_the_events_of_a_slot_leave_no_rows(archive):
+    outbox = "DO 'BEGIN INSERT INTO t SELECT generate_series(2, {}); DELETE FROM t WHERE id > 1; END'"
+    with archive.connect() as con:
+        con.execute("SELECT pg_create_logical_replication_slot('s', 'pgoutput')")
+        archive.write(con, CREATE, INSERT, outbox.format(2), outbox.format(2000))
+        archive.write(con, "SELECT pg_logical_emit_message(true, 'p', 'a')", INSERT)
+    assert archive.restored() == [1, 2] and len(archive.history()) == 3
