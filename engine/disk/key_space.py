@@ -157,7 +157,9 @@ class KeySpace:
             elif retries is not None and is_unreadable(found.cause) and retries.wait(found.cause):
                 rest = read_from(start, stop)
             else:
-                lost.append((found.start[PREFIX_BYTES:], found.stop[PREFIX_BYTES:] if found.stop < stop else None))
+                gap = found.start[PREFIX_BYTES:], found.stop[PREFIX_BYTES:] if found.stop < stop else None
+                if gap not in lost:  # A repeated read can meet an earlier gap again.
+                    lost.append(gap)
 
     def write(self, pairs: Iterable[tuple[bytes, bytes | None]]) -> None:
         """Store values in the given order. None deletes a key. Readers may see a part of the writes."""

@@ -16,27 +16,32 @@ from exdbsql.schema.sqlstate import IO_ERROR
 log = logging.getLogger("exdbsql.engine")
 
 CONFIRMATION_S: Final = 60.0
+MAX_CONFIRMATIONS: Final = 5
 RETRY_S: Final = 0.5
 SECTOR_BYTES: Final = 512
 _READ_BYTES: Final = 1 << 20
 
 
 class Retries:
-    """Limits the time for which one repair repeats failed reads, which may be transient, before it discards data."""
+    """Limits the time for which one repair repeats failed reads, which may be transient, before it discards data.
+
+    Each cause, which names a place in a file, gets `CONFIRMATION_S`. All together get `MAX_CONFIRMATIONS` times that.
+    """
 
     def __init__(self, is_closing: Callable[[], bool] = bool) -> None:
-        self._waited_s, self._is_closing = 0.0, is_closing
+        self._waited_s, self._is_closing = defaultdict[str, float](float), is_closing
 
     def wait(self, cause: str) -> bool:
         """Pause before another attempt, or return False if the time is used up. Raises 58030 if `is_closing`."""
-        if self._waited_s >= CONFIRMATION_S:
+        total_s = sum(self._waited_s.values())
+        if total_s >= MAX_CONFIRMATIONS * CONFIRMATION_S or self._waited_s[cause] >= CONFIRMATION_S:
             return False
         if self._is_closing():
             raise OperationalError(f"the database was closed during a repair: {cause}", sqlstate=IO_ERROR)
-        if not self._waited_s:
+        if not self._waited_s[cause]:
             log.warning("%s; the read is repeated for up to %d s before its data counts as lost", cause, CONFIRMATION_S)
         sleep(RETRY_S)
-        self._waited_s += RETRY_S
+        self._waited_s[cause] += RETRY_S
         return True
 
 
@@ -79,7 +84,8 @@ class _AroundBadSectors(FileIO):
                 if classify(problem, is_read=True) is not Fault.UNREADABLE:
                     raise
                 why = f"the sector at byte {sector} cannot be read: {problem.strerror}"
-            if is_repeated and not self._waits(f"{self.name}: {why}"):
+            # Adjacent sectors fail together, so only the first one is worth a wait.
+            if is_repeated and (sector - SECTOR_BYTES in self._found or not self._waits(f"{self.name}: {why}")):
                 self._found[sector] = why
             view, is_repeated = rest_of_sector, True
         size = max(0, min(len(rest_of_sector), os.fstat(self.fileno()).st_size - start))
