@@ -5,13 +5,16 @@ from collections.abc import Iterator
 
 from exdbsql.engine.ddl.definition_changes import only_renames
 from exdbsql.engine.query.bound.definition import BoundDefinition
+from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.relative_dates import has_dates, stays_relative
 from exdbsql.engine.query.semantics.name_log import Author
-from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, split_name
 from exdbsql.schema.lexer.tokens import TokenKind, scan
 from exdbsql.schema.model.ddl_actions import SetType
-from exdbsql.schema.model.ddl_statements import AlterTable, CreateTable, DdlStatement
+from exdbsql.schema.model.ddl_statements import AlterTable, CreateRoutine, CreateTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.routine_lookup import support_functions
+from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.model.table import Column, Table
@@ -25,6 +28,11 @@ def difference_warnings(statement: DdlStatement, before: Dictionary, after: Dict
             retyped = Counter[str]()
         case AlterTable(name, actions) if not only_renames(statement):
             retyped = Counter(one.name for one in actions if isinstance(one, SetType))
+        case CreateRoutine(routine):
+            for made in after.routines.get(routine.name, ()):
+                if made not in before.routines.get(routine.name, ()):
+                    yield from _ambiguous_functions(after, made)
+            return
         case _:
             return
     if (table := after.tables.get(name)) is None:
@@ -47,6 +55,15 @@ def difference_warnings(statement: DdlStatement, before: Dictionary, after: Dict
                 text = f'foreign key "{bare_name(key.name)}" is not enforced for changes of "{bare_name(side.name)}"'
                 yield _warning(text, "Run ENABLE TRIGGER ALL on that table.")
                 break
+
+
+def _ambiguous_functions(dictionary: Dictionary, routine: Routine) -> Iterator[Notice]:
+    for function in support_functions(dictionary, routine).values():
+        _, schema, name = split_name(function.name)
+        built_in = (", ".join(one.args) for folder, _, one in REGISTRY.named(name) if not (folder and folder.version))
+        if function.signature in built_in and (routine.kind == "aggregate" or schema == PUBLIC_SCHEMA):
+            text = f"the {routine.kind} may confuse {schema}.{name}({function.signature}) with the built-in function"
+            yield _warning(text, "Give your function another name.")
 
 
 def _warning(text: str, hint: str) -> Notice:
