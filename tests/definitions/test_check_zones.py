@@ -86,6 +86,38 @@ def test_a_domain_tests_only_assigned_values(con):
     assert accepts(con, "UPDATE t SET m = 'sad'")
 
 
+@pytest.mark.parametrize("storage", ["memory", "disk"])
+@pytest.mark.parametrize("has_partitions", [False, True])
+@pytest.mark.parametrize("has_trigger", [False, True])
+def test_triggers_partitions_and_actions_test_only_new_values(con, storage, has_partitions, has_trigger):
+    columns = (
+        "id int PRIMARY KEY, r int REFERENCES t ON UPDATE CASCADE ON DELETE SET NULL, n night, ns night[], s shift"
+    )
+    options = f"WITH (storage = {storage})"
+    partitions = f"""PARTITION BY LIST (id);
+        CREATE TABLE one PARTITION OF u FOR VALUES IN (1) {options};
+        CREATE TABLE rest (s shift, ns night[], n night, r int, id int NOT NULL) {options};
+        ALTER TABLE u ATTACH PARTITION rest DEFAULT"""
+    trigger = """
+        CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.id := NEW.id + 0; RETURN NEW; END';
+        CREATE TRIGGER f BEFORE UPDATE ON u FOR EACH ROW EXECUTE FUNCTION f()"""
+    run_script(
+        con, f"{SCHEMA} CREATE TABLE u ({columns}) {partitions if has_partitions else options}; {trigger * has_trigger}"
+    )
+    con.execute(ROW, [1])
+    run_script(con, "INSERT INTO u SELECT 1, 1, n, ns, s FROM t; UPDATE t SET day = NULL; SET TIME ZONE 'UTC'")
+    for sql in (
+        "UPDATE u SET r = 1",
+        "UPDATE u SET id = 2 WHERE id = 1",
+        "INSERT INTO u VALUES (2) ON CONFLICT (id) DO UPDATE SET r = 1",
+        "MERGE INTO u USING t ON r = t.id WHEN MATCHED THEN UPDATE SET r = 1",
+        "UPDATE t SET id = 3",
+        "DELETE FROM t",
+    ):
+        assert accepts(con, sql), sql
+    assert follows_session(con, "UPDATE u SET n = n + interval '1 minute'")
+
+
 def test_ddl_validates_in_its_own_zone(con):
     run_script(
         con,

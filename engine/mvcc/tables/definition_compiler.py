@@ -28,6 +28,7 @@ class RowFunctions:
     Attributes:
         accepted: computes a row's generated columns, checks NOT NULL (23502) and CHECK (23514), and returns the row.
             Its optional second argument is the transaction, for expressions such as ``current_database()``.
+            The third is the row before an update. Its values skip the domain checks that depend on the time zone.
         defaults: returns a row of default values for a transaction.
         checks_use_session: whether a CHECK calls a function that reads or changes the session.
     """

@@ -73,7 +73,8 @@ class PartitionChangeCompiler(ChangeCompiler):
     def _row_checks(self, event: str, nullable: Sequence[bool], assigned: frozenset[int] | None) -> list[str]:
         policies = self._testing("policy", event)
         generating = generated_columns(self.rows.streams, self.change.row) if policies else []
-        return [*generating, *policies, f"row = {self.writer}.accepted(row)"]
+        rows = "row, old" if event == "UPDATE" else "row"
+        return [*generating, *policies, f"row = {self.writer}.accepted({rows})"]
 
     def _storing(self, event: str) -> list[str]:
         return [

@@ -20,7 +20,10 @@ def row_checks(
     assigned: frozenset[int] | None = None,
     event: str = "",
 ) -> list[str]:
-    """The lines. If they are known, `nullable` tells which values may be NULL, and `assigned` which have changed."""
+    """The lines. If they are known, `nullable` tells which values may be NULL, and `assigned` which have changed.
+
+    If `event` is UPDATE and `assigned` is unknown, the variable ``old`` must hold the former row or None.
+    """
     module, table, generated, lines = streams.module, row.table, dict(row.generated), generated_columns(streams, row)
     compiler = streams.expressions(Frame(module, module.root.lines, {row.row_rel: "row"}))
     lines += write_checks(streams, row, "policy", event)
@@ -29,15 +32,16 @@ def row_checks(
         if (column.not_null or at in table.key_positions) and (not nullable or nullable[at] or at in generated):
             lines += [f"if row[{at}] is None:", f"    null_violation({name}, {module.constant(column.name)})"]
     validated = {check.name for check in table.checks if check.is_valid}
-    settled = set() if assigned is None else _zoned_domain_checks(module, table)
+    settled = _zoned_domain_checks(module, table) if event == "UPDATE" else set()
     for constraint, check in row.checks:
         read = {part.index for part in walk(check) if isinstance(part, Column)}
         is_unchanged = assigned is not None and assigned.isdisjoint(read) and read.isdisjoint(generated)
         if not (is_unchanged and (constraint in settled or (constraint in validated and is_harmless(check)))):
-            lines += [
-                f"if {compiler.false(check)}:",
-                f"    check_violation({name}, {module.constant(constraint)}, row)",
-            ]
+            fails = compiler.false(check)
+            if assigned is None and constraint in settled:  # Equal values can differ, as '1 day' and '24 hours' do.
+                changes = "".join(f" or row[{at}] is not old[{at}]" for at in sorted(read))
+                fails = f"(old is None{changes}) and ({fails})"
+            lines += [f"if {fails}:", f"    check_violation({name}, {module.constant(constraint)}, row)"]
     return lines
 
 

@@ -53,8 +53,8 @@ def accepted_function(table: Table, catalog: Catalog, only: Sequence[Check] | No
     chosen = table.checks if only is None else only
     checks = tuple((check.name, bound_check(catalog.dictionary, table, check)) for check in chosen)
     checked = CheckedRow(table, ROW_REL, checks, generated_columns(table, catalog.dictionary, ROW_REL))
-    frame.lines += row_checks(rows.streams, checked)
-    return compile_function(module, _OF_ROW, "row")
+    frame.lines += row_checks(rows.streams, checked, event="UPDATE")
+    return compile_function(module, (*_OF_ROW, "old=None"), "row")
 
 
 def _defaults(table: Table, catalog: Catalog) -> Callable[[Any], Row]:

@@ -174,9 +174,9 @@ def _change_children(
             if triggers.before_row or triggers.before_statement or txn.row_rules(store).checks_use_session:
                 for (_, key, old), new in zip(yielding(batch), rows, strict=True):
                     if (row := statement.before_row(triggers, store, key, old, new)) is not None:
-                        statement.write_row(triggers, store, key, old, None if removes else accepted(row, txn))
+                        statement.write_row(triggers, store, key, old, None if removes else accepted(row, txn, old))
             else:
-                writes = {key: row and accepted(row, txn) for (_, key, _), row in zip(batch, rows, strict=True)}
+                writes = {key: row and accepted(row, txn, old) for (_, key, old), row in zip(batch, rows, strict=True)}
                 statement.change(triggers, store, writes, {key: old for _, key, old in batch})
         statement.check_keys()
         statement.after_statement(triggers)
@@ -236,17 +236,19 @@ def _change_leaves(
                     if writer.before_delete(key, old) is not None:
                         writer.delete(triggers, key, old)
                 elif (row := writer.before_update(triggers, key, old, new)) is not None:
-                    writer.update(triggers, key, old, writer.accepted(row))
+                    writer.update(triggers, key, old, writer.accepted(row, old))
         statement.check_keys()
         statement.after_statement(triggers)
     finally:
         txn.trigger_depth -= 1
 
 
-def _accepted_in_partition(store: StoredTable, fits: Callable[[Row], bool], row: Row, txn: Transaction) -> Row:
+def _accepted_in_partition(
+    store: StoredTable, fits: Callable[[Row], bool], row: Row, txn: Transaction, old: Row
+) -> Row:
     if not fits(row):
         partition_violation(store.name)
-    return txn.row_rules(store).accepted(row, txn)
+    return txn.row_rules(store).accepted(row, txn, old)
 
 
 def _new_rows(

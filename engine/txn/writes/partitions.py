@@ -169,12 +169,14 @@ class PartitionWriter:
 
     # Checks and writes
 
-    def accepted(self, row: Row) -> Row:
+    def accepted(self, row: Row, old: Row | None = None) -> Row:
         """Compute the generated columns of the leaf, and test its NOT NULL and CHECK constraints."""
         leaf, txn = self.leaf, self._txn
         if (check := self._checks.get(leaf.number)) is None:
             check = self._checks[leaf.number] = txn.row_rules(leaf.store).accepted
-        return check(row, txn) if leaf.from_root is None else in_root(leaf, check(leaf.from_root(row), txn))
+        if leaf.from_root is None:
+            return check(row, txn, old)
+        return in_root(leaf, check(leaf.from_root(row), txn, old and leaf.from_root(old)))
 
     def insert(self, triggers: EventTriggers, row: Row) -> Sequence[LeafKey]:
         """Write a new row. Return its key, unless it is buffered."""
