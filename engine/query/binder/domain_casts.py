@@ -5,7 +5,7 @@ from typing import Any
 
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, slots
 from exdbsql.engine.query.ir.plan import rewrite
-from exdbsql.engine.query.semantics.collation_derivation import with_implicit_collation
+from exdbsql.engine.query.semantics.collation_derivation import DOMAIN_VALUE, is_collatable, with_implicit_collation
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import IntegrityError
@@ -24,9 +24,8 @@ def checked(dictionary: Dictionary, domain: Domain, value: Expr) -> Expr:
 def _checked(dictionary: Dictionary, domain: Domain, value: Expr) -> Expr:
     table = as_table(domain)
     args = [value, Const(TEXT, False, domain.name)]
-    operand = Call(
-        value.type, True, "cast", "{0}", (value,), strict=False
-    )  # nullable, like the column that it replaces
+    mark = DOMAIN_VALUE if is_collatable(value) and not (domain.parent and domain.parent.collation) else ()
+    operand = Call(value.type, True, "cast", "{0}", (value,), strict=False, names=mark)  # nullable, like its column
     for check in table.checks:
         condition = dictionary.binder.bound_check(dictionary, table, check)
         args += [

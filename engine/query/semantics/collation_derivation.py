@@ -27,6 +27,8 @@ from exdbsql.schema.types.domain_types import variable_collation
 
 COLLATE: Final = "COLLATE"
 """The name of the `Call` that marks a COLLATE clause until collations are applied."""
+DOMAIN_VALUE: Final = (("domain_value", True),)
+"""The `names` of VALUE in a domain's check. It has the default collation, even if the domain has another."""
 _STRENGTHS: Final = {"implicit": 0, "variable": 1, "collation": 2}
 _COLLATION_MISMATCH: Final = "42P21"
 _INDETERMINATE_COLLATION: Final = "42P22"
@@ -227,6 +229,8 @@ class Collations:
         match expr:
             case Call() if expr.name == COLLATE and expr.names:
                 return Derivation(frozenset([expr.names[0][1]]), _STRENGTHS[expr.names[0][0]])
+            case Call() if expr.names == DOMAIN_VALUE and self.passes_built_in:  # Stored rows must remain valid.
+                return Derivation()
             case Call() if name := domain_collation(expr):
                 return self._of_call(expr, name)
             case Call(name="field", args=(Expr(type=Composite(members=members)),)):
