@@ -40,8 +40,8 @@ def read_create_domain(reader: UtilityReader) -> CreateDomain:
             domain, sets_default = _with_default(reader, domain), True
         elif reader.next_is("collate"):
             collation = read_collation(reader, base)
-            inert = CODE_POINT_COLLATIONS if in_startup_schema() else ("default",)  # Its definitions must not change.
-            is_inert = collation in inert and domain.collation is None
+            # A start-up schema must give the definitions that earlier releases stored.
+            is_inert = in_startup_schema() and collation in CODE_POINT_COLLATIONS and domain.collation is None
             domain = domain if is_inert else replace(domain, collation=collation)
         else:
             domain = _with_constraint(reader, domain)
