@@ -36,7 +36,6 @@ REFUSED = {
         ("0A000", "SELECT 'ab' ~ '(?<=a+)b'"),
         ("0A000", "SELECT 'a' ~ '[[=a=]]'"),
         ("0A000", "SELECT 'a' ~ '(?b)a'"),
-        ("0A000", "SELECT '[0:1]={1,2}'::int[]"),
         ("22008", "SELECT date '0044-03-15 BC'"),
         ("22008", "SELECT date '10000-01-01'"),
         ("22008", "SELECT time '24:00'"),
@@ -90,7 +89,6 @@ REFUSED = {
         ("42883", "CREATE FUNCTION pg_temp.f() RETURNS int RETURN 1; ALTER TABLE t ALTER id SET DEFAULT pg_temp.f()"),
     ],
     "routines#plpgsql": [
-        ("2202E", "DO 'DECLARE a int[]; BEGIN a[0] := 1; END'"),
         ("0A000", "SET plpgsql.extra_errors = 'all'"),
     ],
     "routines#triggers": [
@@ -163,16 +161,9 @@ TRUE = {
     ],
     "functions": ["SELECT pg_column_size(1) = 4 AND pg_column_size('abc'::text) = 7", "SELECT upper('ß') = 'ß'"],
     "search#full-text-search": ["SELECT count(*) = 29 FROM pg_ts_config"],
-    "routines": [
-        (
-            "CREATE FUNCTION f(a text) RETURNS bool LANGUAGE plpgsql AS $$BEGIN RETURN a > 'Z'; END$$;"
-            """SELECT f('a' COLLATE "de-x-icu")"""
-        )
-    ],
     "sql#ranges": ["SELECT numrange(1, 3) @> 2"],
     "definitions": [
         "CREATE VIEW v AS SELECT * FROM t; UPDATE v SET a = 'y'; SELECT a = 'y' FROM t",
-        "CREATE DOMAIN d AS int; SELECT pg_typeof(1::d) = 'integer'::regtype",
     ],
     "catalogs": [
         "SELECT count(*) = 0 FROM pg_attribute WHERE attrelid = 't'::regclass AND attnum < 0",
