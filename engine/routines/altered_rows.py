@@ -72,8 +72,9 @@ def _as_held(casts: Casts, txn: Transaction, variable: Variable, value: Any) -> 
         return value, declared
     if value is None or not variable.is_row:
         return in_version(casts, txn, casts.present(declared), value), casts.present(declared)
-    kind = with_present_name(casts.dictionary, value.shape.composite, casts.compiled_for)
-    value = kind.shape(*value.values)
+    named = with_present_name(casts.dictionary, value.shape.composite, casts.compiled_for)
+    value = named.shape(*value.values)
+    kind: SqlType = named
     if any((one.element or one).is_record for one in value.shape.types):
         kind = with_parts(kind, lambda part: casts.present(part) if row_types_in(part) else part)
         shape = shape_of(kind)
