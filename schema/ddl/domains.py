@@ -40,7 +40,7 @@ def read_create_domain(reader: UtilityReader) -> CreateDomain:
             domain, sets_default = _with_default(reader, domain), True
         elif reader.next_is("collate"):
             collation = read_collation(reader, base)
-            # A start-up schema must give the definitions that earlier releases stored.
+            # A start-up schema must give the domain that stored data has.
             is_inert = in_startup_schema() and collation in CODE_POINT_COLLATIONS and domain.collation is None
             domain = domain if is_inert else replace(domain, collation=collation)
         else:
