@@ -221,3 +221,24 @@ def unfit_identity_without_publications(d):
     """It is an error only in a database with a publication (docs/reference/change-stream.md)."""
     is_accepted = "as replica identity" in d.expected.message and not d.actual.sqlstate
     return is_accepted and not d.session.require("SELECT 1 FROM pg_publication")
+
+
+@known
+def cursor_without_a_pruned_partition(d):
+    """The cursor is on no row of that partition. PostgreSQL reports this as an error only if its plan has pruned it."""
+    lacks = re.match(r'cursor "(\w+)" does not have a FOR UPDATE/SHARE reference', d.expected.message)
+    declared = lacks and re.search(rf"DECLARE {lacks[1]} .* FROM (\S+) r WHERE ", "\n".join(d.steps))
+    if not declared or d.actual.tag not in ("UPDATE 0", "DELETE 0"):
+        return False
+    target = re.match(r"(?:UPDATE|DELETE FROM) (\S+)", d.statement)[1]
+    below = f"SELECT FROM pg_partition_tree('{declared[1]}') WHERE level > 0 AND relid = '{target}'::regclass"
+    return d.session.require(below)
+
+
+@known
+def used_column_before_owner_of_partition(d):
+    """Both refuse the new type. PostgreSQL checks the owners of all partitions before it alters the parent."""
+    altered = re.match(r"ALTER TABLE (?:\w+\.)?(\w+) .* TYPE ", d.statement)
+    foreign = re.match(r"must be owner of table (\w+)", d.expected.message)
+    is_used = d.actual.message.startswith("cannot alter type of a column used")
+    return altered and foreign and foreign[1] != altered[1] and is_used
