@@ -110,11 +110,12 @@ class SessionPlans:
             self.choose_catalog()
 
     def follow_path(self) -> None:
-        """Apply the settings `search_path` and `row_security`. Paths that differ only in repetitions share plans."""
+        """Apply the settings that `SearchPath` holds. Paths that differ only in repetitions share plans."""
         schemas = tuple(dict.fromkeys(split_identifiers(self._settings.get("search_path"), ",")))
         row_security = self._settings.get("row_security") == "on"
-        if schemas != self.path.schemas or row_security != self.path.row_security:
-            self.use_path(self.path._replace(schemas=schemas, row_security=row_security))
+        checks, path = self._settings.get("exdbsql.check_implied_operators") == "on", self.path
+        if (schemas, row_security, checks) != (path.schemas, path.row_security, path.checks_implied_operators):
+            self.use_path(path._replace(schemas=schemas, row_security=row_security, checks_implied_operators=checks))
 
     def use_path(self, path: SearchPath) -> None:
         """Plan the next statements for a database and search path."""

@@ -8,7 +8,7 @@ from exdbsql.schema.model.binder import Definition
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import replaced
 from exdbsql.schema.model.refs import Changes
-from exdbsql.schema.model.routine_lookup import support_calls, support_functions
+from exdbsql.schema.model.routine_lookup import called_functions, support_calls
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.stored_calls import calls_in
@@ -36,7 +36,7 @@ def shown_entry(part: str, value: Any, names: Names) -> Any:
     if part == "statistics":
         return value._replace(keys=tuple(with_built_in_calls(key, names) for key in value.keys))
     value = with_texts(part, value, lambda text: names.dictionary.binder.shown(text, names, True))
-    return tuple(_with_built_in_support(one, names.dictionary) for one in value) if part == "routines" else value
+    return tuple(_with_shown_support(one, names) for one in value) if part == "routines" else value
 
 
 def with_built_in_calls(key: str, names: Names) -> str:
@@ -45,19 +45,20 @@ def with_built_in_calls(key: str, names: Names) -> str:
     return replaced(key, {(one.start, one.end): f"pg_catalog.{quote_name(one.parts[-1])}" for one in calls})
 
 
-def _with_built_in_support(routine: Routine, dictionary: Dictionary) -> Routine:
-    """The built-in function of an aggregate or an operator can have the stored name of an overload that does not fit."""
-    own, calls = support_functions(dictionary, routine), support_calls(routine)
-    others = {role: bare_name(name) for role, (name, _) in calls.items() if role not in own}
-    names: dict[str, Any] = {
-        role: name for role, name in others.items() if dictionary.binder.is_built_in_function(name)
-    }
-    aggregation, operation = routine.aggregation, routine.operation
-    return replace(
-        routine,
-        aggregation=aggregation and replace(aggregation, **names),
-        operation=operation and replace(operation, **names),
-    )
+def _with_shown_support(routine: Routine, names: Names) -> Routine:
+    """An aggregate or an operator whose functions have qualifiers where the reader could find others."""
+    binder, own = names.dictionary.binder, called_functions(names.dictionary, routine)
+    qualifiers, built_in = {}, {}
+    for field, (stored, _) in support_calls(routine).items():
+        name, qualifier = bare_name(stored), routine.qualifier(field)
+        if field in own or qualifier == PUBLIC_SCHEMA:
+            if binder.built_in_inputs(name):
+                qualifiers[field] = PUBLIC_SCHEMA
+        elif qualifier and names.routines((name,)):
+            qualifiers[field] = qualifier
+        elif binder.is_built_in_function(name):
+            built_in[field] = name
+    return replace(routine.with_support(built_in), qualifiers=tuple(qualifiers.items()))
 
 
 def call_name(stored: str, dictionary: Dictionary) -> str:

@@ -64,6 +64,8 @@ class DumpScript:
         """Schemas, extensions, types, routines, sequences, tables, indexes and views."""
         yield from _SETTINGS
         yield from ["SET check_function_bodies = off;"] * bool(self._dictionary.routines)
+        # Syntax such as NULLIF cannot qualify its operator, which is always a built-in one in a stored text.
+        yield from ["SET exdbsql.check_implied_operators = off;"] * self.names.has_operators
         yield "BEGIN;"  # a cluster accepts a unique index on a LOCAL or DISTRIBUTED table only with its table
         schemas = self.names.schemas
         if PUBLIC_SCHEMA not in schemas:
@@ -97,6 +99,7 @@ class DumpScript:
         for item in self._in_dependency_order(own, items + materialized) if materialized else ():
             if item.part == "tables" and own.tables[item.name].is_populated:
                 yield f"REFRESH MATERIALIZED VIEW {shown(item.name)};"
+        yield from ["RESET exdbsql.check_implied_operators;"] * self.names.has_operators
 
     def _in_dependency_order(self, created: Dictionary, items: list[Item]) -> list[Item]:
         """Each item after those that create what it uses. In a cycle, the given order decides."""

@@ -60,13 +60,8 @@ def _attached(part: str, table: str, value: Any, changes: Changes) -> Any:
 
 
 def _routine(before: Dictionary, old: Routine, changes: Changes) -> Routine:
-    new = changes.routine(old)
-    names: dict[str, Any] = {role: changes.routine(one).name for role, one in support_functions(before, old).items()}
-    return replace(
-        new,
-        operation=new.operation and replace(new.operation, **names),
-        aggregation=new.aggregation and replace(new.aggregation, **names),
-    )
+    names = {role: changes.routine(one).name for role, one in support_functions(before, old).items()}
+    return changes.routine(old).with_support(names)
 
 
 def _trigger(old: Trigger, changes: Changes) -> Trigger:

@@ -12,6 +12,7 @@ from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.changes.routine_rules import support_result
 from exdbsql.schema.changes.type_rules import require_new_type, type_names
 from exdbsql.schema.errors import ProgrammingError, invalid_object
+from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name, schema_of, sibling_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routine_lookup import difference_function
@@ -60,7 +61,7 @@ def _check_difference(dictionary: Dictionary, made: RangeType, role: str) -> Non
         message = f"function {bare_name(name)}({bound}, {bound}) does not exist"
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_FUNCTION)
     is_immutable = function is None or (function.volatility == "immutable" and not function.is_temporary)
-    if support_result(dictionary, function, name, (bound, bound)) != "double precision" or not is_immutable:
+    if support_result(dictionary, function, quote_name(name), (bound, bound)) != "double precision" or not is_immutable:
         message = f"range subtype diff function {bare_name(name)} must be immutable and return type double precision"
         raise invalid_object(message)
     if function is not None:

@@ -16,7 +16,7 @@ from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import INITIAL_ACCESS, denied, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.refs import Changes, routine_ref
-from exdbsql.schema.model.routine_lookup import find_routine, matching, support_functions
+from exdbsql.schema.model.routine_lookup import find_routine, matching, support_calls, support_functions
 from exdbsql.schema.model.routine_types import shown_type
 from exdbsql.schema.model.routines import INVALID_DEFINITION, Routine, RoutineName
 from exdbsql.schema.model.stored_calls import calls_in
@@ -51,11 +51,19 @@ def _check_options(dictionary: Dictionary, routine: Routine, role: str, *, sets_
         raise invalid_option("ROWS is not applicable when function does not return a set")
 
 
+def declared_routine(dictionary: Dictionary, statement: ddl.CreateRoutine) -> Routine:
+    """The `completed` routine of a statement. It keeps its qualifiers only if checks get their marks."""
+    routine = statement.routine if statement.marks_checks else replace(statement.routine, qualifiers=())
+    calls = support_calls(routine)
+    built_in = {field: bare_name(calls[field][0]) for field, schema in routine.qualifiers if schema == "pg_catalog"}
+    return completed(routine.with_support(built_in), dictionary)
+
+
 def create_routine(dictionary: Dictionary, statement: ddl.CreateRoutine) -> Dictionary:
     """The dictionary with the routine. Its body is not checked."""
     access, role = dictionary.access, statement.role
     _require_create(dictionary, statement.routine.name, role)
-    routine = _with_settings(completed(statement.routine, dictionary), statement.settings)
+    routine = _with_settings(declared_routine(dictionary, statement), statement.settings)
     _check_options(dictionary, routine, role, sets_leakproof=routine.is_leakproof)
     for function in support_functions(dictionary, routine).values():
         access.require(role, function.key, "EXECUTE")

@@ -49,7 +49,7 @@ def completed(routine: Routine, dictionary: Dictionary) -> Routine:
 def _completed_operator(routine: Routine, options: Operation, dictionary: Dictionary) -> Routine:
     name, types = support_calls(routine)["function"]
     function = support_functions(dictionary, routine).get("function")
-    is_built_in = function is None and dictionary.binder.is_built_in_function(bare_name(name))
+    is_built_in = function is None and (routine.qualifiers or dictionary.binder.is_built_in_function(bare_name(name)))
     if (
         name in dictionary.routines
         and not is_built_in
@@ -59,7 +59,7 @@ def _completed_operator(routine: Routine, options: Operation, dictionary: Dictio
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_FUNCTION)
     if function is not None and (function.is_temporary or function.returns_set):
         raise NotSupportedError("an operator with a temporary or set-returning function is not supported")
-    result = function.result if function else support_result(dictionary, None, name, types)
+    result = function.result if function else support_result(dictionary, None, routine.support_sql("function"), types)
     has_join_options = options.join or options.hashes or options.merges
     if len(types) == 1 and (options.commutator or has_join_options):
         raise invalid("only binary operators can have COMMUTATOR, JOIN, HASHES or MERGES")
@@ -78,7 +78,7 @@ def _completed_aggregate(routine: Routine, options: Aggregation, dictionary: Dic
     functions = support_functions(dictionary, routine)
     results = {}
     for field, (name, types) in support_calls(routine).items():
-        results[field] = support_result(dictionary, functions.get(field), name, types)
+        results[field] = support_result(dictionary, functions.get(field), routine.support_sql(field), types)
         if field != "final" and results[field] != state and state not in POLYMORPHIC:
             message = f"return type of {field} function {bare_name(name)} is not {shown_type(state)}"
             raise ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH)
@@ -95,7 +95,7 @@ def _completed_aggregate(routine: Routine, options: Aggregation, dictionary: Dic
     return replace(routine, result=results.get("final", state))
 
 
-def support_result(dictionary: Dictionary, function: Routine | None, name: str, types: tuple[str, ...]) -> str:
+def support_result(dictionary: Dictionary, function: Routine | None, name_sql: str, types: tuple[str, ...]) -> str:
     """The result type of a function of an aggregate. `function` is None for a built-in one."""
     if function is not None and function.returns_set:
         raise ProgrammingError(f"function {function} returns a set", sqlstate=sqlstate.DATATYPE_MISMATCH)
@@ -103,7 +103,7 @@ def support_result(dictionary: Dictionary, function: Routine | None, name: str, 
         return function.result
     examples = {kind: "integer[]" if kind in ("anyarray", "anycompatiblearray") else "integer" for kind in POLYMORPHIC}
     arguments = ", ".join(f"NULL::{examples.get(kind, kind)}" for kind in types)
-    found = dictionary.binder.result_type(f"{quote_name(name)}({arguments})", dictionary)
+    found = dictionary.binder.result_type(f"{name_sql}({arguments})", dictionary)
     return types[0] if found == examples.get(types[0]) and found.endswith("[]") else found
 
 

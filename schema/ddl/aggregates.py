@@ -4,11 +4,12 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.routine_names import (
+    WrittenName,
     read_arguments,
     read_function_parts,
     read_type_text,
     stored_routine,
-    support_function,
+    with_support_functions,
 )
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
@@ -17,7 +18,7 @@ from exdbsql.schema.model.routines import INVALID_DEFINITION, Aggregation, Argum
 from exdbsql.schema.types.sql_types import BOOLEAN
 from exdbsql.schema.types.utility_reader import UtilityReader
 
-_FUNCTIONS: Final = ("sfunc", "finalfunc", "combinefunc")
+_FUNCTIONS: Final = {"sfunc": "transition", "finalfunc": "final", "combinefunc": "combine"}
 _VALUES: Final = ("initcond", "parallel", "sspace", "finalfunc_modify")
 _MODES: Final = ("read_only", "shareable", "read_write")
 
@@ -29,7 +30,7 @@ def read_aggregate(reader: UtilityReader) -> Routine:
     arguments = () if is_old else read_arguments(reader, is_aggregate=True)[0]
     if any(one.mode in ("out", "inout") for one in arguments):
         raise reader.unsupported("an output argument of an aggregate")
-    options = _read_options(reader)
+    options, functions = _read_options(reader)
     for required in ("stype", "sfunc"):
         if required not in options:
             raise ProgrammingError(f"aggregate {required} must be specified", sqlstate=INVALID_DEFINITION)
@@ -49,7 +50,7 @@ def read_aggregate(reader: UtilityReader) -> Routine:
         int(options["sspace"]) if options.get("sspace", "").isdecimal() else 0,
     )
     parallel = _choice(options, "parallel", ("unsafe", "safe", "restricted"))
-    return Routine(
+    routine = Routine(
         name,
         "aggregate",
         arguments,
@@ -59,6 +60,7 @@ def read_aggregate(reader: UtilityReader) -> Routine:
         cost=1.0,
         aggregation=aggregation,
     )
+    return with_support_functions(reader, routine, functions)
 
 
 def _choice(options: dict[str, str], name: str, words: tuple[str, ...]) -> str:
@@ -68,8 +70,9 @@ def _choice(options: dict[str, str], name: str, words: tuple[str, ...]) -> str:
     return word
 
 
-def _read_options(reader: UtilityReader) -> dict[str, str]:
+def _read_options(reader: UtilityReader) -> tuple[dict[str, str], dict[str, WrittenName]]:
     options: dict[str, str] = {}
+    functions: dict[str, WrittenName] = {}
     for token in reader.items():
         name = reader.name("an option").removesuffix("1")
         if name not in (*_FUNCTIONS, *_VALUES, "stype", "basetype", "finalfunc_extra"):
@@ -78,13 +81,14 @@ def _read_options(reader: UtilityReader) -> dict[str, str]:
             options[name] = "true"
             continue
         reader.expect("=")
-        options[name] = _read_value(reader, name)
-    return options
+        if name in _FUNCTIONS:  # Their resolution needs the state type, which may follow.
+            options[name], functions[_FUNCTIONS[name]] = "", read_function_parts(reader)
+        else:
+            options[name] = _read_value(reader, name)
+    return options, functions
 
 
 def _read_value(reader: UtilityReader, name: str) -> str:
-    if name in _FUNCTIONS:
-        return support_function(reader, read_function_parts(reader))
     token = reader.token()
     if name == "basetype" and token is not None and token.value.lower() == "any":
         return quote_name(reader.take().value.lower())

@@ -10,7 +10,7 @@ from exdbsql.schema.ddl.routine_names import (
     read_routine_name,
     read_type_text,
     stored_routine,
-    support_function,
+    with_support_functions,
 )
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
@@ -46,9 +46,10 @@ def read_create_operator(reader: UtilityReader) -> Routine:
     arguments = tuple(Argument("", options.pop(side)) for side in ("leftarg", "rightarg") if side in options)
     if len(arguments) == 1 and symbol in ("!", "?", "?|", "?&", "@?"):
         raise reader.unsupported(f"a prefix operator named {symbol}", at=token)
-    function = support_function(reader, options.pop("function"), arguments)
-    operation = Operation(function, **options)
-    return Routine(name, "operator", arguments, language="internal", volatility="immutable", operation=operation)
+    written = {"function": options.pop("function")}
+    operation = Operation("", **options)
+    routine = Routine(name, "operator", arguments, language="internal", volatility="immutable", operation=operation)
+    return with_support_functions(reader, routine, written)
 
 
 def read_alter_operator(reader: UtilityReader) -> AlterRoutine:

@@ -20,7 +20,8 @@ from exdbsql.schema.lexer.stored_names import (
 )
 from exdbsql.schema.lexer.tokens import Token, TokenKind
 from exdbsql.schema.model.references import Reference
-from exdbsql.schema.model.routine_lookup import matching, not_unique
+from exdbsql.schema.model.routine_lookup import best_function, fits, matching, not_unique
+from exdbsql.schema.model.routine_types import shown_type
 from exdbsql.schema.model.routines import Routine, RoutineName
 from exdbsql.schema.model.search_path import STORED_PATH, Names, missing_schema
 from exdbsql.schema.model.stored_calls import Call
@@ -82,7 +83,9 @@ class ResolvingReader(UtilityReader):
                 raise self.unsupported("an operator of another database")
             return
         if found := [
-            one for one in names.routines(call.parts) if one.takes(call.arguments) and not self._is_hidden(one, call)
+            one
+            for one in names.routines(call.parts)
+            if one.takes(call.arguments) and not self._is_hidden(one, call.parts)
         ]:
             if found[0].name != call.parts[-1] or len(call.parts) > 2:
                 name = found[0].name
@@ -104,12 +107,12 @@ class ResolvingReader(UtilityReader):
         ):
             self.replacements[span] = f"pg_catalog.{quote_name(call.parts[0])}"
 
-    def _is_hidden(self, routine: Routine, call: Call) -> bool:
+    def _is_hidden(self, routine: Routine, parts: Sequence[str]) -> bool:
         """Whether the path first reaches an extension's function with the signature of a routine."""
-        names, name, types = self._names, call.parts[-1], [one.type for one in routine.inputs]
+        names, name, types = self._names, parts[-1], [one.type for one in routine.inputs]
         folders = (one for one in listing("functions", name) if one.version and names.reaches(one, None))
         schemas = (names.extensions[one.name] for one in folders if names.dictionary.binder.is_member(one, name, types))
-        return len(call.parts) == 1 and any(names.yields(routine.name, schema) for schema in schemas)
+        return len(parts) == 1 and any(names.yields(routine.name, schema) for schema in schemas)
 
     def object_name(self, parts: tuple[str, ...], start: int, end: int) -> str:
         """The stored name of a relation or type."""
@@ -205,6 +208,29 @@ class ResolvingReader(UtilityReader):
                 self.replacements[start, end] = f" {quote_name(stored)} "
         self.note_name(stored, parts, start, end)
         return stored
+
+    def support_choice(
+        self, parts: tuple[str, ...], types: tuple[str, ...], *, is_operator: bool
+    ) -> tuple[str | None, Routine | None]:
+        """The entry of `Routine.qualifiers` for the function of an aggregate or an operator, and its routine if known."""
+        names, name, binder = self._names, parts[-1], self._names.dictionary.binder
+        visible = [one for one in names.routines(parts) if one.takes(len(types)) and not self._is_hidden(one, parts)]
+        built_in, wanted = binder.built_in_inputs(name), ", ".join(types)
+        is_elsewhere = len(parts) == 2 and parts[0] != PUBLIC_SCHEMA and not listing("functions", name)
+        if is_elsewhere and not (is_operator or names.routines(parts)):
+            message = f"function {'.'.join(parts)}({', '.join(map(shown_type, types))}) does not exist"
+            raise ProgrammingError(message, sqlstate=UNDEFINED_FUNCTION)
+        if not visible:
+            is_known = built_in or binder.is_built_in_function(name) or listing("functions", name)
+            return "pg_catalog" if is_known else None, None
+        rivals = [", ".join(one) for one in built_in if len(parts) == 1 and fits(one, types)]
+        function = best_function((one for one in visible if one.signature == wanted or not is_operator), types)
+        if function is None:  # The binder may still find one, by converting an argument.
+            return "pg_catalog" if rivals else None, None
+        before_catalog = names.searched[: names.searched.index("pg_catalog")] if "pg_catalog" in names.searched else ()
+        is_hidden = function.signature in rivals and split_name(function.name)[1] not in before_catalog
+        is_worse = function.signature != wanted and wanted in rivals
+        return ("pg_catalog", None) if is_hidden or is_worse else (PUBLIC_SCHEMA, function)
 
     def _new(self, parts: tuple[str, ...]) -> str:
         if not self._is_temporary:

@@ -1,15 +1,18 @@
 """Parses the names, argument lists and types by which DDL identifies routines."""
 
+from collections.abc import Mapping
 from typing import Final, cast
 
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.lexer.identifiers import FUNCTION_NAME_WORDS, quote_name
-from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name
 from exdbsql.schema.lexer.tokens import TokenKind, is_operator_symbol
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.expressions import default_expression
+from exdbsql.schema.model.routine_lookup import support_calls
 from exdbsql.schema.model.routine_types import UNRESERVED_TYPES, user_type_text
-from exdbsql.schema.model.routines import Argument, Mode, RoutineName
+from exdbsql.schema.model.routines import Argument, Mode, Routine, RoutineName
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.type_names import (
     is_built_in,
     read_declared_type,
@@ -19,6 +22,7 @@ from exdbsql.schema.types.type_names import (
     stored_type_sql,
 )
 from exdbsql.schema.types.utility_reader import UtilityReader
+from exdbsql.schema.versioning.overrides import in_startup_schema
 
 WrittenName = tuple[tuple[str, ...], int, int]
 """The parts of a name, and its offsets."""
@@ -75,6 +79,22 @@ def support_function(reader: UtilityReader, written: WrittenName, arguments: tup
     """The name of a built-in function, or the stored name of a routine, for an aggregate, an operator or a range."""
     *schema, name = written[0]
     return name if schema == ["pg_catalog"] else stored_routine(reader, written, RoutineName("support", "", arguments))
+
+
+def with_support_functions(reader: UtilityReader, routine: Routine, written: Mapping[str, WrittenName]) -> Routine:
+    """An aggregate or an operator with the stored names and the qualifiers of its functions."""
+    names, qualifiers = {}, []
+    for field, (_, types) in support_calls(routine).items():
+        parts, start, end = written[field]
+        names[field] = support_function(reader, written[field], routine.arguments if routine.operation else None)
+        qualifier = parts[-2] if len(parts) > 1 else None
+        if isinstance(reader, ResolvingReader) and qualifier != "pg_catalog" and not in_startup_schema():
+            qualifier, function = reader.support_choice(parts, types, is_operator=routine.operation is not None)
+            names[field] = function.name if function else names[field]
+            reader.replacements[start, end] = f" {f'{qualifier}.' if qualifier else ''}{quote_name(names[field])} "
+        if qualifier in ("pg_catalog", PUBLIC_SCHEMA):
+            qualifiers.append((field, qualifier))
+    return replace(routine.with_support(names), qualifiers=tuple(qualifiers))
 
 
 def read_routine_name(reader: UtilityReader, kind: str) -> RoutineName:

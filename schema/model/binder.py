@@ -52,6 +52,8 @@ class Binder(NamedTuple, Generic[D]):
     same_expression: Callable[[str, str, Table, D], bool]
     result_type: Callable[[str, D], str]
     is_built_in_function: Callable[[str], bool]
+    built_in_inputs: Callable[[str], list[tuple[str, ...]]]
+    is_hidden: Callable[[Routine, Sequence[str]], bool]
     is_member: Callable[[Manifest, str, Sequence[str] | None], bool]
     partition_key_types: Callable[[D, Table], list[SqlType]]
     check_partition_key: Callable[[D, Table], None]

@@ -146,7 +146,7 @@ def _comments(made: Definitions) -> dict[str, str]:
 
 def _code(made: Definitions) -> dict[str, str]:
     routines = {
-        f"{one.kind} {one}": "; ".join([create_routine_sql(one), *routine_comment_sql(one)])
+        f"{one.kind} {one}": "; ".join([create_routine_sql(replace(one, qualifiers=())), *routine_comment_sql(one)])
         for group in made.routines.values()
         for one in group
     }

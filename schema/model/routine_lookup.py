@@ -1,5 +1,7 @@
 """Finds the routine that DDL names, and the types of its signature."""
 
+from collections.abc import Iterable, Sequence
+
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
@@ -9,7 +11,7 @@ from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.object_errors import undefined_column, undefined_type
 from exdbsql.schema.model.routine_types import POLYMORPHIC, shown_type, user_type_name, user_type_text
-from exdbsql.schema.model.routines import Argument, Routine, RoutineName
+from exdbsql.schema.model.routines import Routine, RoutineName
 from exdbsql.schema.model.row_types import system_table
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
@@ -76,14 +78,26 @@ def support_calls(routine: Routine) -> dict[str, tuple[str, tuple[str, ...]]]:
 
 
 def support_functions(dictionary: Dictionary, routine: Routine) -> dict[str, Routine]:
-    """Those of `support_calls` that are routines. An exact match comes before a polymorphic one."""
-    found = {}
-    for field, (name, types) in support_calls(routine).items():
-        functions = [one for one in dictionary.routines.get(name, ()) if one.kind == "function"]
-        fitting = [one for one in functions if len(one.inputs) == len(types) and all(map(_fits, one.inputs, types))]
-        if fitting:
-            found[field] = min(fitting, key=lambda one: one.signature != ", ".join(types))
-    return found
+    """Those of `support_calls` that are routines."""
+    calls = (one for one in support_calls(routine).items() if routine.qualifier(one[0]) != "pg_catalog")
+    found = {field: best_function(dictionary.routines.get(name, ()), types) for field, (name, types) in calls}
+    return {field: one for field, one in found.items() if one is not None}
+
+
+def called_functions(dictionary: Dictionary, routine: Routine) -> dict[str, Routine]:
+    """The `support_functions` that run. Without a qualifier, an aggregate prefers an equal built-in function."""
+    calls = support_calls(routine)
+    return {
+        field: one
+        for field, one in support_functions(dictionary, routine).items()
+        if routine.operation or routine.qualifier(field) or not dictionary.binder.is_hidden(one, calls[field][1])
+    }
+
+
+def best_function(overloads: Iterable[Routine], types: Sequence[str]) -> Routine | None:
+    """The first function for some argument types. An exact match comes before a polymorphic one."""
+    fitting = (one for one in overloads if one.kind == "function" and fits([arg.type for arg in one.inputs], types))
+    return min(fitting, key=lambda one: one.signature != ", ".join(types), default=None)
 
 
 def difference_function(dictionary: Dictionary, made: SqlType) -> Routine | None:
@@ -92,8 +106,11 @@ def difference_function(dictionary: Dictionary, made: SqlType) -> Routine | None
     return next((one for one in overloads if one.signature == f"{made.subtype}, {made.subtype}"), None)
 
 
-def _fits(argument: Argument, given: str) -> bool:
-    return argument.type in (given, *POLYMORPHIC) or (argument.type, given) == ("text", "character varying")
+def fits(declared: Sequence[str], given: Sequence[str]) -> bool:
+    """Whether a function may take arguments without converting them."""
+    return len(declared) == len(given) and all(
+        a in (b, *POLYMORPHIC) or (a, b) == ("text", "character varying") for a, b in zip(declared, given, strict=True)
+    )
 
 
 def written_name(stored: str) -> str:

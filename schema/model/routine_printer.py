@@ -71,14 +71,14 @@ def _options(routine: Routine) -> Iterator[str]:
 
 def _aggregate_options(routine: Routine, options: Aggregation) -> Iterator[str]:
     values = {
-        "SFUNC": quote_name(options.transition),
+        "SFUNC": routine.support_sql("transition"),
         "STYPE": options.state_type,
         "SSPACE": options.state_size,
         "INITCOND": options.initial is not None and quote_text(options.initial),
-        "FINALFUNC": options.final and quote_name(options.final),
+        "FINALFUNC": routine.support_sql("final"),
         "FINALFUNC_EXTRA": options.final_extra,
         "FINALFUNC_MODIFY": options.final_modify != "read_only" and options.final_modify,
-        "COMBINEFUNC": options.combine and quote_name(options.combine),
+        "COMBINEFUNC": routine.support_sql("combine"),
         "PARALLEL": routine.parallel != "unsafe" and routine.parallel,
     }
     return (f"{name} = {value}" for name, value in values.items() if value)
@@ -86,7 +86,7 @@ def _aggregate_options(routine: Routine, options: Aggregation) -> Iterator[str]:
 
 def _operator_options(routine: Routine, options: Operation) -> Iterator[str]:
     values = {
-        "FUNCTION": quote_name(options.function),
+        "FUNCTION": routine.support_sql("function"),
         "LEFTARG": len(routine.arguments) == 2 and routine.arguments[0].type,
         "RIGHTARG": routine.arguments[-1].type,
         **{

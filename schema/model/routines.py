@@ -1,11 +1,13 @@
 """Definitions of functions, procedures, aggregates and operators."""
 
-from typing import Final, Literal, NamedTuple
+from collections.abc import Mapping
+from typing import Any, Final, Literal, NamedTuple
 
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import is_temporary_name, split_name
 from exdbsql.schema.model.access import SIGNATURE_SEPARATOR, ObjectKey
 from exdbsql.schema.model.routine_types import shown_type
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 INVALID_DEFINITION: Final = "42P13"
@@ -81,6 +83,8 @@ class Routine:
         body_form: "string", or the standard forms "return" and "atomic", whose `body` has stored names.
             The first is an expression, and the second has statements with semicolons between them.
         settings: the SET clauses.
+        qualifiers: for a field of `aggregation` or `operation`, "pg_catalog" if its function is a built-in one, and
+            "public" if it is a routine of any schema. Without one, the name may mean either.
     """
 
     name: str
@@ -102,6 +106,7 @@ class Routine:
     aggregation: Aggregation | None = None
     comment: str | None = None
     operation: Operation | None = None
+    qualifiers: tuple[tuple[str, str], ...] = ()
 
     def __str__(self) -> str:
         """The name and the input types, as messages give them."""
@@ -140,6 +145,23 @@ class Routine:
         if (options := self.aggregation) is not None:
             return list(filter(None, (options.transition, options.final, options.combine)))
         return [self.operation.function] if self.operation else []
+
+    def qualifier(self, field: str) -> str | None:
+        """The entry of `qualifiers` for a field."""
+        return dict(self.qualifiers).get(field)
+
+    def support_sql(self, field: str) -> str:
+        """The name in a field as a stored call has it, or "" if the field is empty."""
+        name = getattr(self.aggregation or self.operation, field)
+        return ".".join(map(quote_name, filter(None, (self.qualifier(field), name))))
+
+    def with_support(self, names: Mapping[str, Any]) -> "Routine":
+        """The routine with other names in some fields of `aggregation` or `operation`."""
+        return replace(
+            self,
+            aggregation=self.aggregation and replace(self.aggregation, **names),
+            operation=self.operation and replace(self.operation, **names),
+        )
 
     @property
     def is_constructor(self) -> bool:

@@ -61,6 +61,7 @@ class SearchPath(NamedTuple):
         is_stored: whether the text is a stored definition, which may belong to any database.
         finds_operators: whether a symbol may mean a user-defined operator. Stored text uses their stored names.
         row_security: the setting. Without it, a statement fails if policies apply.
+        checks_implied_operators: the setting. Without it, syntax such as NULLIF ignores user-defined operators.
     """
 
     database: str = ""
@@ -70,6 +71,7 @@ class SearchPath(NamedTuple):
     is_stored: bool = False
     finds_operators: bool = True
     row_security: bool = True
+    checks_implied_operators: bool = True
 
 
 DEFAULT_PATH: Final = SearchPath()

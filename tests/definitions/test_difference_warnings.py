@@ -34,18 +34,3 @@ def test_only_a_new_difference_gives_a_warning(statement, expected):
         warnings = [one for one in con.take_notices() if one.startswith("WARNING")]
     assert len(warnings) == bool(expected)
     assert all(expected in one for one in warnings)
-
-
-@pytest.mark.parametrize(("kind", "warns"), [("int", True), ("float8", False)])
-@pytest.mark.parametrize(
-    "definition",
-    [
-        "AGGREGATE a({0}) (sfunc = public.mod, stype = {0})",
-        "OPERATOR ### (function = mod, leftarg = {0}, rightarg = {0})",
-    ],
-)
-def test_a_support_function_with_a_built_in_signature_gives_a_warning(definition, kind, warns):
-    with exdbsql.connect() as con:
-        con.execute(f"CREATE FUNCTION mod({kind}, {kind}) RETURNS {kind} RETURN 7")
-        con.execute(f"CREATE {definition.format(kind)}")
-        assert ["may confuse public.mod(integer, integer)" in one for one in con.take_notices()] == [True] * warns

@@ -12,7 +12,8 @@ from . import servers
 from .sessions import Session
 
 pytestmark = pytest.mark.slow
-SCHEMA = (Path(__file__).parents[1] / "definitions" / "dumps" / "overloads.sql").read_text(encoding="utf-8")
+DUMPS = Path(__file__).parents[1] / "definitions" / "dumps"
+SCHEMA = (DUMPS / "overloads.sql").read_text(encoding="utf-8")
 PATHS = ["''", "public", "s, public", "public, s, pg_catalog"]
 VIEWS = "SELECT 'public.' || viewname::text, definition FROM pg_views WHERE schemaname = 'public'"
 OTHER_PRECEDENCE = (b"late_types", b"late_relations")
@@ -78,3 +79,20 @@ def test_dumps_restore_the_same_rows(postgresql, target):
     postgresql.empty()
     done = forked.run(["psql", "-Xq", "-f", str(target.nodes.folder / "dump.sql"), postgresql.url(0)])
     assert contents(postgresql.url(0)) == expected, done.stderr
+
+
+@pytest.mark.parametrize("tool", ["exdbsql", "pg_dump"])
+def test_a_dump_keeps_the_operators_that_syntax_implies(postgresql, tool):
+    with closing(servers.Target("node")) as target:
+        results = []
+        for server in (postgresql, target):
+            server.empty()
+            with closing(Session(server.url(0))) as session:
+                for statement, _ in split_statements((DUMPS / "implied_operators.sql").read_text(encoding="utf-8")):
+                    session.require(statement)
+        target.dump_and_restore(tool)
+        for server in (postgresql, target):
+            with closing(Session(server.url(0))) as session:
+                session.require("INSERT INTO t DEFAULT VALUES")
+                results.append(session.require("TABLE result"))
+        assert results[0] == results[1] != []

@@ -23,6 +23,10 @@ from exdbsql.schema.types.type_names import unreserved_folder
 
 def dictionary_for_client(dictionary: Dictionary) -> dict[str, Any]:
     """The wire form for any client. What a client of level 2 cannot read goes under a key that it ignores."""
+    routines = {
+        name: tuple(replace(one, qualifiers=()) for one in group) for name, group in dictionary.routines.items()
+    }
+    dictionary = replace(dictionary, routines=persistent(routines))  # A client calls no routine.
     packed, newer = _for_level_1(dictionary), {}
     packed |= {key: _without_zones(part) for key, part in packed.items() if key.endswith(("types", "tables"))}
     forms = set(value_forms((*dictionary.types.values(), *dictionary.tables.values(), *dictionary.indexes.values())))

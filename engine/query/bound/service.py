@@ -17,15 +17,25 @@ from exdbsql.engine.query.bound.retyping import retyped_text
 from exdbsql.engine.query.definitions.expression_checks import check_row_filter
 from exdbsql.engine.query.definitions.partition_keys import check_partition_key, partition_key_types
 from exdbsql.engine.query.definitions.time_zones import reads_zone
+from exdbsql.engine.query.functions.established_names import established_names
+from exdbsql.engine.query.functions.operator_functions import OPERATOR_FUNCTIONS
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.extensions.manifests import Manifest
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.binder import Binder
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_expression
 from exdbsql.schema.types.type_names import stored_type_sql
+
+_COMPATIBLE: Final = {"anyarray": "anycompatiblearray", "anyelement": "anycompatible"}
+_TAKE_COMPATIBLE: Final = {
+    f"array_{one}" for one in ("append", "prepend", "cat", "remove", "replace", "position", "positions")
+}
+"""PostgreSQL declares these functions with the values of `_COMPATIBLE`, and the registry with its keys."""
 
 
 def is_member(folder: Manifest, function: str, types: Sequence[str] | None) -> bool:
@@ -35,12 +45,26 @@ def is_member(folder: Manifest, function: str, types: Sequence[str] | None) -> b
     return any(wanted is None or one.args == tuple(wanted) for one in found)
 
 
+def built_in_inputs(name: str) -> list[tuple[str, ...]]:
+    """The argument types of the built-in functions that compete with routines of a name."""
+    found = REGISTRY.named(name) if name in established_names() or name in OPERATOR_FUNCTIONS else ()
+    inputs = [one.args for folder, _, one in found if not (folder and folder.version)]
+    return inputs + [tuple(_COMPATIBLE.get(kind, kind) for kind in one) for one in inputs if name in _TAKE_COMPATIBLE]
+
+
+def is_hidden(function: Routine, types: Sequence[str]) -> bool:
+    """Whether a stored call with these types and without a qualifier means a built-in function instead."""
+    name, signatures = bare_name(function.name), {function.signature, ", ".join(types)}
+    return name not in OPERATOR_FUNCTIONS and any(", ".join(one) in signatures for one in built_in_inputs(name))
+
+
 def result_type(expression: str, dictionary: Dictionary) -> str:
     """The type of the call of an aggregate's function with constants, as a routine names it."""
     node, context = parse_expression(expression), StatementContext(expression, dictionary, Placeholders(), ())
     assert isinstance(node, syntax.Call)
     binder = row_binder(context, "an aggregate")
-    return stored_type_sql(applied(binder, node.name, list(map(binder.bind, node.args)))[0].known_type.unconstrained)
+    value, _ = applied(binder, node.schema, node.name, list(map(binder.bind, node.args)))
+    return stored_type_sql(value.known_type.unconstrained)
 
 
 def same_expression(first: str, second: str, table: Table, dictionary: Dictionary) -> bool:
@@ -64,6 +88,8 @@ BINDER: Final[Binder[Dictionary]] = Binder(
     same_expression=same_expression,
     result_type=result_type,
     is_built_in_function=is_built_in_function,
+    built_in_inputs=built_in_inputs,
+    is_hidden=is_hidden,
     is_member=is_member,
     partition_key_types=partition_key_types,
     check_partition_key=check_partition_key,

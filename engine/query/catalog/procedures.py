@@ -14,7 +14,7 @@ from exdbsql.schema.lexer.identifiers import quote_name, quote_text, split_ident
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.oids import built_in_type_oid
-from exdbsql.schema.model.routine_lookup import support_calls, support_functions
+from exdbsql.schema.model.routine_lookup import called_functions, support_calls
 from exdbsql.schema.model.routines import Argument, Routine, Volatility
 
 _VOLATILITIES: Final[dict[str, Volatility]] = {"i": "immutable", "s": "stable", "v": "volatile"}
@@ -141,7 +141,7 @@ class Procedures:
         source = self._source
         if (call := support_calls(owner).get(role)) is None:
             return None
-        if routine := support_functions(source.dictionary, owner).get(role):
+        if routine := called_functions(source.dictionary, owner).get(role):
             return self.find(source.oid_of.routine(routine))
         stored, types = call[0], [source.oid_of.type(source.routine_type(text)) for text in call[1]]
         named = [one for one in self._overloads(bare_name(stored)) if len(one.routine.inputs) == len(types)]

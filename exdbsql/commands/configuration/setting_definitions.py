@@ -121,6 +121,7 @@ _HONOURED: Final = {
         REPEATABLE_READ, SERIALIZABLE, REPEATABLE_READ, READ_COMMITTED, "read uncommitted"
     ),
     "default_transaction_read_only": boolean("off"),
+    "exdbsql.check_implied_operators": boolean("on"),  # With a dot, earlier releases accept it in a dump.
     "idle_in_transaction_session_timeout": _DURATION,
     "lock_timeout": _DURATION,
     LOG_DURATION: privileged(integer("-1", -1, unit="ms")),

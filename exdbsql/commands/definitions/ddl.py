@@ -101,7 +101,7 @@ def _execute(session: CommandSession, ddl: DdlText, trimming: list[AlterTable]) 
     if for_temporary(statement, session.permanent_dictionary) is not None:  # It needs no quorum and no log.
         if ddl.tag.startswith("CREATE"):
             session.require_create(temporary=True)
-        check_code(session, statement, text)
+        check_code(session, with_history(session.engine, statement), text)
         session.perform(partial(_execute_in_block, with_constant_bound(session, statement)), replicated=False)
         return
     if not isinstance(statement, AccessChange):

@@ -58,10 +58,11 @@ def difference_warnings(statement: DdlStatement, before: Dictionary, after: Dict
 
 
 def _ambiguous_functions(dictionary: Dictionary, routine: Routine) -> Iterator[Notice]:
-    for function in support_functions(dictionary, routine).values():
+    for field, function in support_functions(dictionary, routine).items():
         _, schema, name = split_name(function.name)
         built_in = (", ".join(one.args) for folder, _, one in REGISTRY.named(name) if not (folder and folder.version))
-        if function.signature in built_in and (routine.kind == "aggregate" or schema == PUBLIC_SCHEMA):
+        is_exact = routine.qualifier(field) or (routine.operation and schema != PUBLIC_SCHEMA)
+        if function.signature in built_in and not is_exact:
             text = f"the {routine.kind} may confuse {schema}.{name}({function.signature}) with the built-in function"
             yield _warning(text, "Give your function another name.")
 

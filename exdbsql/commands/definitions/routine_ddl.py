@@ -17,7 +17,7 @@ from exdbsql.engine.query.definitions.expression_checks import check_defaults
 from exdbsql.engine.routines.compiler import validate_routine
 from exdbsql.schema.changes.drops import Cascade
 from exdbsql.schema.changes.entries import current, find_policy
-from exdbsql.schema.changes.routine_rules import completed
+from exdbsql.schema.changes.routine_changes import declared_routine
 from exdbsql.schema.changes.uses import Uses, described
 from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.lexer.identifiers import split_identifiers
@@ -112,7 +112,7 @@ def _check_routine(session: CommandSession, statement: CreateRoutine, text: str)
         language = language_key(session.names.path.database, statement.routine.language)
         session.dictionary.access.require(statement.role, language, "USAGE")
     made = session.dictionary.with_ddl(statement)
-    routine = current(made, completed(statement.routine, made))
+    routine = current(made, declared_routine(made, statement))
     assert routine is not None
     for name in () if routine.is_temporary else filter(None, map(user_type_name, routine.types)):
         if is_temporary_name(name):

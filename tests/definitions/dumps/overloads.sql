@@ -31,6 +31,18 @@ CREATE FUNCTION skip() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; E
 CREATE TRIGGER early BEFORE INSERT ON early FOR EACH ROW WHEN (round(new.i, 1) < 0) EXECUTE FUNCTION skip();
 CREATE AGGREGATE early_aggregate(integer) (SFUNC = mod, STYPE = integer, INITCOND = '11', FINALFUNC = abs);
 CREATE OPERATOR ### (RIGHTARG = integer, FUNCTION = abs);
+CREATE AGGREGATE early_sum(integer) (SFUNC = int4pl, STYPE = integer);
+CREATE OPERATOR #< (LEFTARG = integer, RIGHTARG = integer, FUNCTION = gcd);
+
+CREATE FUNCTION gcd(integer, integer) RETURNS integer IMMUTABLE RETURN -10;
+CREATE FUNCTION s.gcd(integer, integer) RETURNS integer IMMUTABLE RETURN -11;
+CREATE FUNCTION int4pl(integer, integer) RETURNS integer IMMUTABLE RETURN -12;
+CREATE AGGREGATE built_in_gcd(integer) (SFUNC = gcd, STYPE = integer, INITCOND = '6');
+CREATE AGGREGATE a_public_gcd(integer) (SFUNC = public.gcd, STYPE = integer);
+CREATE AGGREGATE s_gcd(integer) (SFUNC = s.gcd, STYPE = integer);
+CREATE OPERATOR #<< (LEFTARG = integer, RIGHTARG = integer, FUNCTION = public.int4pl);
+CREATE VIEW late_support AS
+SELECT early_sum(i), built_in_gcd(i), a_public_gcd(i), s_gcd(i), 4 #< 6 AS built_in, 4 #<< 6 AS own FROM t;
 
 CREATE FUNCTION round(float8, integer) RETURNS numeric IMMUTABLE RETURN -round($1::numeric, $2);
 CREATE FUNCTION lower(text) RETURNS text IMMUTABLE RETURN 'public';

@@ -38,6 +38,19 @@ def _definition(g, queries):
     return f"CREATE VIEW extra.{name} AS SELECT {items}, bit_or(i) FROM extra.t"
 
 
+def _support_functions(g, queries):
+    """An aggregate and an operator, before and after functions with the signature of a built-in one."""
+    name, own = g.choice(["gcd", "int4mul"]), g.choice(["public", "extra"])
+    schemas = ["", "pg_catalog."]
+    for symbol in ("#<", "#<<"):
+        aggregate = f"extra.{g.name('o')}"
+        yield f"CREATE AGGREGATE {aggregate}(integer) (SFUNC = {g.choice(schemas)}{name}, STYPE = int, INITCOND = '6')"
+        yield f"CREATE OPERATOR extra.{symbol} (LEFTARG = int, RIGHTARG = int, FUNCTION = {g.choice(schemas)}{name})"
+        yield f"CREATE OR REPLACE FUNCTION {own}.{name}(integer, integer) RETURNS integer IMMUTABLE RETURN 600"
+        queries.append(f"SELECT {aggregate}(4), 4 OPERATOR(extra.{symbol}) 6")
+        schemas.append(f"{own}.")
+
+
 @feature(0.25, in_transaction=False)
 def overload_built_ins(g):
     """The overloads in public remain for the rest of the program."""
@@ -47,6 +60,7 @@ def overload_built_ins(g):
     for overload in g.sample(OVERLOADS, 4):
         yield from (f"SET search_path = {g.choice(PATHS)}", _definition(g, queries))
         yield from (f"CREATE {overload.format(g.choice(['public', 'extra']))}", _definition(g, queries))
+    yield from _support_functions(g, queries)
     yield "RESET search_path"
     if g.is_disrupted:
         yield f"\\dump {g.choice(['exdbsql', 'pg_dump'])}"

@@ -55,25 +55,30 @@ def _state_machine(
     assert options is not None
     row: list[Expr] = [Column(kind, True, rel, at, "value") for at, kind in enumerate((state_type, *types))]
     owner = binder.context.dictionary.access.acl(routine.key).owner
-    step, is_strict = applied(binder, options.transition, row, owner)
+    step, is_strict = applied(binder, routine.qualifier("transition"), options.transition, row, owner)
     step = operators.assigned(binder.context, None, step, state_type, "state")
     extra = [null(kind) for kind in types if options.final_extra]
-    final = row[0] if options.final is None else applied(binder, options.final, [row[0], *extra], owner)[0]
+    final = row[0]
+    if options.final is not None:
+        final, _ = applied(binder, routine.qualifier("final"), options.final, [final, *extra], owner)
     initial = None if options.initial is None else state_type.parse(options.initial)
     return StateMachine(rel, len(types), initial, step, is_strict, final)
 
 
-def applied(binder: ExpressionBinder, name: str, args: Sequence[Expr], owner: str = "") -> tuple[Expr, bool]:
+def applied(
+    binder: ExpressionBinder, qualifier: str | None, name: str, args: Sequence[Expr], owner: str = ""
+) -> tuple[Expr, bool]:
     """The call of a function by its stored name, and whether that function is strict. `owner` needs EXECUTE."""
     context = copy(binder.context)
     context.use_stored_names()
-    routines = context.names.routines((name,))
+    parts = (qualifier, name) if qualifier else (name,)
+    routines = context.names.routines(parts)
     function = None if routines else OPERATOR_FUNCTIONS.get(name)
     operator = function.expression if function and len(function.args) == len(args) else None
     slots = [f"${at + 1}" for at in range(len(args))]
     if any(one.mode == "variadic" for routine in routines for one in routine.inputs):
         slots[-1] = f"VARIADIC {slots[-1]}"
-    context.text = operator or f"{quote_name(name)}({', '.join(slots)})"
+    context.text = operator or f"{'.'.join(map(quote_name, parts))}({', '.join(slots)})"
     context.slot_of_offset, context.name_log, context.called, context.requirements = {}, None, {}, []
     types = tuple(arg.known_type for arg in args)
     call = RoutineCall(Routine(name, arguments=(Argument("", ""),) * len(args)), types, types[0])

@@ -135,7 +135,7 @@ def applied(binder: ExpressionBinder, node: syntax.Operation, *args: Expr) -> Ex
     if any(value.type is None for value in values):
         message = "could not determine polymorphic type because input has type unknown"
         raise context.error(node, message, sqlstate.DATATYPE_MISMATCH)
-    return routine_aggregates.applied(binder, name, values)[0]
+    return routine_aggregates.applied(binder, operator.qualifier("function"), name, values)[0]
 
 
 def built_in_only(bind: Callable[[Any, Any], Expr]) -> Callable[[ExpressionBinder, Any], Expr]:
@@ -154,7 +154,8 @@ def built_in_only(bind: Callable[[Any, Any], Expr]) -> Callable[[ExpressionBinde
 def _names_with(binder: ExpressionBinder, symbol: str) -> Names | None:
     """The names in which an implied operator is looked up, if they have a user-defined one."""
     names = binder.context.call_names
-    return names if names.path.finds_operators and names.has_operators and names.operators((symbol,)) else None
+    is_searched = names.path.finds_operators and names.path.checks_implied_operators
+    return names if is_searched and names.has_operators and names.operators((symbol,)) else None
 
 
 def require_built_in(binder: ExpressionBinder, symbol: str, left: Expr, right: Expr) -> None:
