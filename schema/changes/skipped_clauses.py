@@ -1,9 +1,13 @@
-"""Removes what release 0.3.0 accepted and did not store: REPLICA IDENTITY, a key's INCLUDE and the comment on public."""
+"""Removes what release 0.3.0 accepted and did not store.
+
+These are REPLICA IDENTITY, a key's INCLUDE, a domain's COLLATE "C" and the comment on public.
+"""
 
 from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, SetReplicaIdentity, StorageSetting, UseIndex
 from exdbsql.schema.model.ddl_statements import (
     AlterTable,
     CommentOn,
+    CreateDomain,
     CreatePartition,
     CreateTable,
     DdlStatement,
@@ -12,6 +16,7 @@ from exdbsql.schema.model.ddl_statements import (
 from exdbsql.schema.model.table import UniqueKey
 from exdbsql.schema.model.table_rules import without_includes
 from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.types.domain_types import Domain
 
 
 def without_skipped_clauses(statement: DdlStatement) -> DdlStatement:
@@ -21,6 +26,8 @@ def without_skipped_clauses(statement: DdlStatement) -> DdlStatement:
             return replace(statement, actions=tuple(map(_released_action, statement.actions)))
         case CreateTable(table):
             return replace(statement, table=without_includes(table))
+        case CreateDomain(Domain() as domain):
+            return replace(statement, type=domain.without_code_point_collation())
         case CommentOn(key) if key.is_public_schema:
             return NoEffect("COMMENT", role=statement.role)
     return statement

@@ -19,7 +19,6 @@ from exdbsql.schema.model.expressions import (
 )
 from exdbsql.schema.model.object_errors import undefined_type
 from exdbsql.schema.syntax.reader import END
-from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
 from exdbsql.schema.types.type_names import is_built_in, read_declared_type
 from exdbsql.schema.types.utility_reader import UtilityReader
@@ -39,12 +38,11 @@ def read_create_domain(reader: UtilityReader) -> CreateDomain:
         if reader.accept("default"):
             domain, sets_default = _with_default(reader, domain), True
         elif reader.next_is("collate"):
-            collation = read_collation(reader, base)
-            # A start-up schema must give the domain that stored data has.
-            is_inert = in_startup_schema() and collation in CODE_POINT_COLLATIONS and domain.collation is None
-            domain = domain if is_inert else replace(domain, collation=collation)
+            domain = replace(domain, collation=read_collation(reader, base))
         else:
             domain = _with_constraint(reader, domain)
+    if in_startup_schema():  # It must give the domain that stored data has, even if it creates a publication.
+        domain = domain.without_code_point_collation()
     return CreateDomain(domain, sets_default)
 
 

@@ -5,7 +5,9 @@ from typing import Any, Final, NamedTuple, Self
 
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.sql_types import SqlType, array_of
 
 SESSION_ZONE: Final = "session zone"
@@ -73,6 +75,16 @@ class Domain(SqlType):
     def forbids_null(self) -> bool:
         """Whether a domain of the `chain` is NOT NULL."""
         return any(one.not_null for one in self.chain)
+
+    @property
+    def base_collation(self) -> str | None:
+        """The collation of `declared_base`. As in PostgreSQL, it is that of VALUE in the checks."""
+        return self.parent.collation if self.parent else None
+
+    def without_code_point_collation(self) -> Self:
+        """The domain without a clause such as ``COLLATE "C"``, unless that overrides the collation of its parent."""
+        is_skipped = self.collation in CODE_POINT_COLLATIONS and self.base_collation is None
+        return replace(self, collation=None) if is_skipped else self
 
     def array_type(self) -> SqlType:
         if self.base.is_array:
