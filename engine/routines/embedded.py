@@ -15,7 +15,7 @@ from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.query.semantics.code_cache import CodeCache
 from exdbsql.engine.query.semantics.plan_dependencies import NameStates, PlanDependencies, name_states
 from exdbsql.engine.query.semantics.plan_shapes import make_room
-from exdbsql.engine.routines.casts import Casts, RowFunction, function_of, input_at
+from exdbsql.engine.routines.casts import Casts, RowFunction, Typed, function_of, input_at
 from exdbsql.engine.routines.errors import add_context, fail
 from exdbsql.engine.routines.inputs import (
     Key,
@@ -25,6 +25,7 @@ from exdbsql.engine.routines.inputs import (
     VisibleVariables,
     bind_simple,
     may_be_inlined,
+    parameter_type,
 )
 from exdbsql.engine.routines.narrowing import narrowed
 from exdbsql.engine.routines.results import Finish, Loop, ResultRows, SingleValue
@@ -99,7 +100,8 @@ class ExpressionCode:
     """What all sessions share of an `Expression`. The type None gives its value as `Typed`."""
 
     def __init__(self, casts: Casts, sql: Sql, declared: SqlType | None) -> None:
-        self.sql, self.finish = sql, SingleValue(casts, declared, sql)
+        self.sql, single = sql, SingleValue(casts, declared, sql)
+        self.finish: Finish = partial(_as_parameter, single) if sql.keeps_domain else single
         self._casts, self._declared, self._cache = casts, declared, CodeCache(_MAX_PREPARED)
 
     def get(self, variables: VisibleVariables, names: Names) -> tuple[PlanDependencies, _BoundCode]:
@@ -249,6 +251,11 @@ def _statement(
         return finish(txn, statement, outcome, values)
 
     return statement, run_embedded
+
+
+def _as_parameter(single: SingleValue, txn: Transaction, statement: NestedStatement, *outcome: Any) -> Typed:
+    value, kind = single(txn, statement, *outcome)
+    return value, parameter_type(kind, next(iter(statement.record.domains), None))
 
 
 def _picker(uses: Sequence[Variable]) -> Callable[[Row], Row]:

@@ -16,7 +16,7 @@ from exdbsql.schema.model.search_path import ALL_NAMES, Names
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Reference
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.domain_types import base_and_domain, variable_collation
 from exdbsql.schema.types.nested_types import has_field_domains
 from exdbsql.schema.types.sql_types import RECORD, SqlType, record_of
 from exdbsql.schema.values.record import Shape
@@ -127,8 +127,15 @@ class Parameters(Variables):
         return None
 
     def numbered(self, number: int) -> Variable | None:
-        is_given = 0 < number <= len(self._types)
-        return Variable(Key(number - 1, None, f"${number}"), self._types[number - 1]) if is_given else None
+        if not 0 < number <= len(self._types):
+            return None
+        kind, domain = base_and_domain(declared := self._types[number - 1])
+        return Variable(Key(number - 1, None, f"${number}"), kind, variable_collation(declared, None), domain)
+
+
+def parameter_type(kind: SqlType, domain: SqlType | None) -> SqlType:
+    """The type of a value after USING. A row keeps its own type, because DDL may have changed that of its domain."""
+    return kind if domain is None or (kind.element or kind).is_record else domain
 
 
 class Simple(NamedTuple):
@@ -159,7 +166,10 @@ def bind_simple(sql: nodes.Sql, variables: VisibleVariables, names: Names, decla
         needed -= {one.name for one in bound.expr.known_type.scalar_types if one.is_enum}
     needs_statement = ALL_NAMES in needed or reads_dictionary(bound.expr) or any(map(names.is_relation, needed))
     depends = bool(bound.context.requirements) or any(name in known.routines or name in known.types for name in needed)
-    return Simple(bound.expr, bound.uses, not (depends or needs_statement), needs_statement)
+    expr = bound.expr
+    if sql.keeps_domain and bound.domain:
+        expr = Call(parameter_type(expr.known_type, bound.domain), expr.nullable, "domain", "{0}", (expr,))
+    return Simple(expr, bound.uses, not (depends or needs_statement), needs_statement)
 
 
 def may_be_inlined(simple: Simple) -> bool:

@@ -1,6 +1,7 @@
 """Reads the statements that contain no others. Each function stops before the semicolon."""
 
 import re
+from dataclasses import replace
 from typing import Final
 
 from exdbsql.schema import sqlstate
@@ -128,7 +129,9 @@ def read_query(source: Source, end: str) -> nodes.Query:
 
 def _using(source: Source, *ends: str) -> list[nodes.Sql]:
     source.expect("using")
-    return source.reader.list_of(lambda _: source.expression(*ends, ","))
+    values = source.reader.list_of(lambda _: source.expression(*ends, ","))
+    # The scope is copied, because equal texts in one scope share their code.
+    return [replace(one, scope=replace(one.scope), keeps_domain=True) for one in values]
 
 
 def read_execute(source: Source) -> nodes.Statement:

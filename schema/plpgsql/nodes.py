@@ -112,12 +112,14 @@ class Sql:
     Attributes:
         mentions: what its names may refer to. Some of them may turn out to be columns.
         shown: the line that describes it in the context of an error.
+        keeps_domain: whether its value is passed on with its domain, and not with the base type.
     """
 
     text: str
     scope: Scope
     mentions: Sequence[Reference]
     shown: str
+    keeps_domain: bool = False
 
     @cached_property
     def inputs(self) -> list[Reference]:

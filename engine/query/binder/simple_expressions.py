@@ -20,6 +20,7 @@ from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.syntax.tree import walk as syntax_nodes
+from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 
 
@@ -29,6 +30,7 @@ class SimpleExpression(NamedTuple):
     expr: Expr
     uses: tuple[Variable, ...]
     context: StatementContext
+    domain: Domain | None
 
 
 def bind_expression(
@@ -57,7 +59,8 @@ def bind_expression(
             return None
         if context.is_isolated:
             require_isolated(plan)
-        return SimpleExpression(rewrite(plan.exprs[0], _after_queued_locks), tuple(uses.uses), context)
+        expr = rewrite(plan.exprs[0], _after_queued_locks)
+        return SimpleExpression(expr, tuple(uses.uses), context, plan.columns[0].domain)
 
     return deeply(bind)
 
