@@ -13,6 +13,7 @@ from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.expressions import with_renamed_column
 from exdbsql.schema.model.table import Check, Column, Table, TableKind
 from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.syntax.tree import find_all
@@ -33,6 +34,13 @@ Without a condition, it fails for a NULL element.
 """
 
 _over_column: Final = text_cache(1024)(with_renamed_column)
+
+
+@lazy_dataclass(frozen=True)
+class InheritedCheck(Check):
+    """A check that a column has from a domain. `collation` is that domain's `base_collation`."""
+
+    collation: str | None = None
 
 
 def expanded(table: Table) -> Table:
@@ -66,7 +74,8 @@ def _checks(domain: Domain, column: Column) -> Iterator[Check]:
                 yield Check(ELEMENT_CHECK, f"{ELEMENT_CHECK}({quote_name(column.name)})")
             for check in _checks(element, column):
                 yield replace(check, expression=f"{ELEMENT_CHECK}({quote_name(column.name)}, {check.expression})")
-        yield from (Check(name, _condition(text, column), *flags) for name, text, *flags in one.checks)
+        for name, text, is_valid, uses_zone in one.checks:
+            yield InheritedCheck(name, _condition(text, column), is_valid, uses_zone, one.base_collation)
 
 
 def _condition(text: str, column: Column) -> str:

@@ -20,13 +20,14 @@ from exdbsql.engine.query.semantics.collation_keys import collate_definition
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.padding_keys import padded_definition
 from exdbsql.engine.query.semantics.scope import table_source
-from exdbsql.schema.errors import Error, ProgrammingError, invalid_table
+from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError, invalid_table
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.domains import expanded_column
+from exdbsql.schema.model.domains import InheritedCheck, expanded_column
 from exdbsql.schema.model.table import Check, IndexDef, Table, View
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.sqlstate import DUPLICATE_COLUMN, INVALID_TABLE_DEFINITION, UNDEFINED_COLUMN
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import ParsedStatement, parse_statement
 from exdbsql.schema.types.number_types import with_any_digits
@@ -134,8 +135,17 @@ def generated_columns(table: Table, dictionary: Dictionary, rel: int) -> tuple[t
 
 
 def bound_check(dictionary: Dictionary, table: Table, check: Check, rel: int = ROW_REL) -> Expr:
-    """The condition of a CHECK over a row of `table`."""
-    context, node, value = stored_expression(check.expression, dictionary, table, rel, "CHECK")
+    """The condition of a CHECK over a row of `table`.
+
+    A domain's check keeps its column's collation if it binds with that, because the stored rows have passed it so.
+    """
+    try:
+        context, node, value = stored_expression(check.expression, dictionary, table, rel, "CHECK")
+    except NotSupportedError:
+        if not isinstance(check, InheritedCheck):
+            raise
+        table = replace(table, columns=tuple(replace(one, collation=check.collation) for one in table.columns))
+        context, node, value = stored_expression(check.expression, dictionary, table, rel, "CHECK")
     if not any(isinstance(part, Clock) for part in walk(value)):
         value = without_clock(value) if check.uses_session_zone else evaluated_in_utc(without_clock(value))
     return operators.boolean(context, node, value, "CHECK")

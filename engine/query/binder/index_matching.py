@@ -132,7 +132,7 @@ def _bind_text(table: Table, text: str, dictionary: Dictionary) -> tuple[Stateme
     parsed = parse_statement(statement)
     context = StatementContext.of(parsed, dictionary, find_literals(statement))
     row = table_source(table, table.name, REL)
-    context.next_rel = REL + 1
+    context.owner, context.next_rel = table.name, REL + 1
     node = selected(parsed)
     expr = rewrite(row_binder(context, "an index", row).bind(node), preset_option)
     expr = padded_definition(context, collate_definition(dictionary, expr, table, REL, is_key=True), is_key=True)

@@ -9,7 +9,8 @@ A plan is valid while these names have the states that it has recorded. The stat
 except those that their difference concerns. Checking a plan after unrelated DDL therefore examines no definition.
 
 Any DDL outdates the few plans that record `ALL_NAMES`: those with ``satisfies_hash_partition``, some literals of
-regrole and regnamespace, a table's expression that reads the catalogs, or a user's object with a built-in name.
+regrole and regnamespace, a table's expression that reads the catalogs, a user's object with a built-in name, or a
+routine's cast of a COLLATE clause to a domain.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping

@@ -21,6 +21,19 @@ def set_operations(g):
     return f"SELECT label, n, pg_typeof(n) FROM {branch(3)} s (label, n)"
 
 
+@feature(0.3)
+def collated_domain(g):
+    name, text = g.name("d"), g.choice(["'a'", "'B'", "'b'", "'ä'"])
+    yield f"CREATE DOMAIN {name} AS text COLLATE {g.choice(COLLATIONS)} CHECK (VALUE < {g.choice(['$$b$$', '$$ö$$'])})"
+    value = f"({text} COLLATE {g.choice(COLLATIONS)}){g.maybe('::varchar', 0.3)}::{name}"
+    yield f"SELECT {value} < 'Z'"
+    yield f"CREATE TABLE {name}_t (s {name}{g.maybe(f' COLLATE {g.choice(COLLATIONS)}', 0.5)}, is_low boolean)"
+    yield f"INSERT INTO {name}_t VALUES ({text})"
+    yield f"DO $$ BEGIN EXECUTE 'INSERT INTO {name}_t VALUES ($1, $1 < ''Z'')' USING {value}; END $$"
+    yield f"DROP TABLE {name}_t"
+    yield f"DROP DOMAIN {name}"
+
+
 @feature(0.8)
 def derive_relation(g):
     """Checks cannot compare in ICU order, so other features must not meet the new relation."""

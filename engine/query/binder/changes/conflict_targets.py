@@ -99,7 +99,11 @@ def _as_in_an_index(
     context: StatementContext, source: Source, bind: Callable[[syntax.Expression], Expr], node: syntax.Expression
 ) -> Expr:
     context.mixes_padding = False  # An index binds each expression in a context of its own.
-    expr = bind(node)
+    context.owner = source.table.name if source.table else ""
+    try:
+        expr = bind(node)
+    finally:
+        context.owner = ""
     if isinstance(expr, Column):
         return expr
     expr = collate_definition(context.dictionary, expr, source.table, source.rel, is_key=True)

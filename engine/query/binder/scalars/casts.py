@@ -52,7 +52,10 @@ def cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr:
         value = operators.cast(context, node, binder.bind(operand), target)
     if context.names.path.is_stored and (target.names_objects or context.is_isolated):
         value = with_definition_names(context, value)
-    return value if domain is None else domain_casts.checked(context.dictionary, domain, value)
+    if domain is None:
+        return value
+    value = domain_casts.checked(context.dictionary, domain, value)
+    return domain_casts.with_clause_of(context, operand, domain, value)
 
 
 def _to_records(binder: ExpressionBinder, node: syntax.Cast, target: SqlType) -> Expr:
