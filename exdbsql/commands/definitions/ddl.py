@@ -142,7 +142,7 @@ def _for_feature_level(session: CommandSession, statement: DdlStatement) -> DdlS
     if session.engine.has_level_4() or session.dictionary.publications:
         return statement
     if (reduced := without_skipped_clauses(statement)) != statement:
-        clauses = "REPLICA IDENTITY, the INCLUDE of a key, and COMMENT ON SCHEMA public"
+        clauses = 'REPLICA IDENTITY, the INCLUDE of a key, COLLATE "C" of a domain, and COMMENT ON SCHEMA public'
         session.notice(f"WARNING: {clauses} have no effect below feature level 4")
     return reduced
 
