@@ -84,7 +84,7 @@ class _AroundBadSectors(FileIO):
                 if classify(problem, is_read=True) is not Fault.UNREADABLE:
                     raise
                 why = f"the sector at byte {sector} cannot be read: {problem.strerror}"
-            # Adjacent sectors fail together, so only the first one is worth a wait.
+            # A run of bad sectors counts as one place, so that it does not use up the retries of all others.
             if is_repeated and (sector - SECTOR_BYTES in self._found or not self._waits(f"{self.name}: {why}")):
                 self._found[sector] = why
             view, is_repeated = rest_of_sector, True

@@ -118,6 +118,20 @@ def test_triggers_partitions_and_actions_test_only_new_values(con, storage, has_
     assert follows_session(con, "UPDATE u SET n = n + interval '1 minute'")
 
 
+@pytest.mark.parametrize("target", ["u", "leaf"])
+def test_a_generated_value_is_tested_only_if_its_inputs_change(con, target):
+    run_script(
+        con,
+        f"""{SCHEMA}
+        CREATE TABLE u (id int, at timestamptz, n night GENERATED ALWAYS AS (at) STORED) PARTITION BY LIST (id);
+        CREATE TABLE leaf PARTITION OF u DEFAULT;
+        INSERT INTO u VALUES (1, {MOMENT});
+        SET TIME ZONE 'UTC'""",
+    )
+    assert accepts(con, f"UPDATE {target} SET id = 2")
+    assert follows_session(con, f"UPDATE {target} SET at = at + interval '1 minute'")
+
+
 def test_ddl_validates_in_its_own_zone(con):
     run_script(
         con,

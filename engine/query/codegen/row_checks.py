@@ -6,7 +6,7 @@ from exdbsql.engine.partitions.bounds import admits
 from exdbsql.engine.query.codegen.harmless import is_harmless
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.streams import StreamCompiler
-from exdbsql.engine.query.ir.expressions import Column
+from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.statements import CheckedRow
 from exdbsql.engine.txn.constraints import partition_violation
@@ -32,17 +32,24 @@ def row_checks(
         if (column.not_null or at in table.key_positions) and (not nullable or nullable[at] or at in generated):
             lines += [f"if row[{at}] is None:", f"    null_violation({name}, {module.constant(column.name)})"]
     validated = {check.name for check in table.checks if check.is_valid}
-    settled = _zoned_domain_checks(module, table) if event == "UPDATE" else set()
+    zoned = _zoned_domain_checks(module, table) if event == "UPDATE" else set()
     for constraint, check in row.checks:
-        read = {part.index for part in walk(check) if isinstance(part, Column)}
+        read = _columns(check)
+        if constraint in zoned:  # A generated column keeps its value if its inputs do.
+            read = {source for at in read for source in (_columns(generated[at]) if at in generated else [at])}
         is_unchanged = assigned is not None and assigned.isdisjoint(read) and read.isdisjoint(generated)
-        if not (is_unchanged and (constraint in settled or (constraint in validated and is_harmless(check)))):
+        if not (is_unchanged and (constraint in zoned or (constraint in validated and is_harmless(check)))):
             fails = compiler.false(check)
-            if assigned is None and constraint in settled:  # Equal values can differ, as '1 day' and '24 hours' do.
+            if assigned is None and constraint in zoned:
+                # Compare identities, because a check can tell equal values apart, such as '1 day' and '24 hours'.
                 changes = "".join(f" or row[{at}] is not old[{at}]" for at in sorted(read))
                 fails = f"(old is None{changes}) and ({fails})"
             lines += [f"if {fails}:", f"    check_violation({name}, {module.constant(constraint)}, row)"]
     return lines
+
+
+def _columns(expr: Expr) -> set[int]:
+    return {part.index for part in walk(expr) if isinstance(part, Column)}
 
 
 def _zoned_domain_checks(module: Module, table: Table) -> set[str]:
