@@ -100,6 +100,7 @@ class Builder:
         self._depth = 0
         self._deferred: dict[object, ExpressionCode] = {}
         self._read: set[Variable] = set()
+        self._tuples: dict[str, str] = {}  # the local of each row variable, by the source of its `Record`
 
     # lines
 
@@ -124,6 +125,9 @@ class Builder:
         name = self.module.temporary()
         self.add(f"{name} = {source}")
         return name
+
+    def _as_local(self, source: str) -> str:
+        return source if source.isidentifier() else self.kept(source)
 
     def constant(self, value: Any) -> str:
         """The source of any object."""
@@ -163,7 +167,9 @@ class Builder:
 
     def is_current(self) -> str:
         """Source that tests whether all row types are still those of the compilation."""
-        return f"({CURRENT} := {CURRENT} and {self.present_casts()} is {self.constant(self.environment.casts)})"
+        casts = self.constant(self.environment.casts)
+        is_known = f"{self.host}.plans.catalog.dictionary is {casts}.unchanged_in"
+        return f"({CURRENT} and ({is_known} or ({CURRENT} := {self.present_casts()} is {casts})))"
 
     def guard(self, references: Sequence[Reference]) -> str | None:
         """The condition under which variables and fields have their compiled types. None if they always do."""
@@ -175,11 +181,9 @@ class Builder:
     def target_guard(self, target: Reference) -> str | None:
         """Like `guard`, for an assignment. A variable that is NULL gets the present fields."""
         guard = self.guard([target])
-        return (
-            f"({self.is_current()} if {self.local(target.variable)} is None else {guard})"
-            if guard == CURRENT
-            else guard
-        )
+        if guard == CURRENT and self.held(target.variable).nullable:
+            return f"({self.is_current()} if {self.local(target.variable)} is None else {guard})"
+        return guard
 
     @contextmanager
     def guarded(self, guard: str | None, otherwise: Callable[[], None]) -> Iterator[None]:
@@ -263,8 +267,12 @@ class Builder:
         at = reference.position
         source = self.call(Record, name, self.constant(shape_of(variable.type))) if at is None else f"{name}[{at}]"
         if at is None and self.follows(variable):
-            return Code(f"({source} if type({name}) is tuple else {name})", nullable)
-        return Code(f"(None if {name} is None else {source})" if nullable else source, nullable or at is not None)
+            source = f"({source} if type({name}) is tuple else {name})"
+        elif nullable:
+            source = f"(None if {name} is None else {source})"
+        if at is None:
+            self._tuples[source] = name
+        return Code(source, nullable or at is not None)
 
     def type_of(self, target: Reference) -> SqlType | None:
         """The type that `store` needs for a target. None asks for a `Typed` value."""
@@ -277,11 +285,12 @@ class Builder:
         variable, at = target.variable, target.position
         return None if at is None or variable.declared is not variable.type else declared_fields(variable.type)[at]
 
-    def store(self, target: Reference, value: Code) -> None:
-        """Assign a value of the type that `type_of` gives."""
+    def store(self, target: Reference, value: Code, *, is_tested: bool = False) -> None:
+        """Assign a value of the type that `type_of` gives. If `is_tested`, `is_current` has chosen its version."""
         variable, guard = target.variable, self.target_guard(target)
         if guard:
-            value = value._replace(source=self.kept(value.source))
+            value = value._replace(source=self._as_local(value.source))
+            guard = CURRENT if is_tested and target.field is None else guard
         if target.field is None:
             new = value if variable.type.attributes is None else self.fields(value)
             self.hold(variable, new._replace(source=f"({new.source} if {guard} else {value.source})") if guard else new)
@@ -297,7 +306,8 @@ class Builder:
         if not (variable.is_row and self.follows(variable) and self.is_inlined(sql, declared)):
             self.store(whole, self.value_for(variable, sql))
             return
-        late = self.from_typed(variable, self.retyped_value(sql))
+        # Only guarded code relies on the facts of this variable, so a later NULL matters only to NOT NULL.
+        late = self.from_typed(variable, self.retyped_value(sql))._replace(nullable=variable.not_null)
         with self.guarded(self.is_current(), partial(self.hold, variable, late)):  # `store` would test it again.
             self.hold(variable, self.fields(self.compiled(sql, declared)))
 
@@ -329,8 +339,9 @@ class Builder:
 
     def fields(self, record: Code) -> Code:
         """The tuple of a row value."""
-        name = self.module.temporary()
-        source = f"(None if ({name} := {record.source}) is None else {name}.values)"
+        name = record.source if record.source.isidentifier() else self.module.temporary()
+        first = name if name == record.source else f"({name} := {record.source})"
+        source = self._tuples.get(record.source, f"(None if {first} is None else {name}.values)")
         return Code(source, record.nullable)
 
     def store_part(self, variable: Variable, typed: str, path: Sequence[str]) -> None:
@@ -342,13 +353,17 @@ class Builder:
             new = f"({new} if {guard} else {self.call(altered_rows.assigned, self.sites, *arguments)})"
         self.store(whole, Code(new, not variable.is_row))
 
-    def store_element(self, variable: Variable, index: Code, value: Code) -> None:
-        """``variable[index] := value``."""
-        name, at, new = self.local(variable), self.kept(index.source), self.kept(value.source)
-        if self.follows(variable):
+    def store_element(self, variable: Variable, index: Code, sql: Sql, element: SqlType) -> None:
+        """``variable[index] := expression``."""
+        name, at, item = self.local(variable), self._as_local(index.source), self.module.temporary()
+        new = self._as_local(self.value_for(variable, sql, element).source)
+        if self.follows(variable) and not self.is_inlined(sql, element):
             self.add(self.is_current())
-        with self.block(f"if type({name}) is {self.constant(parts.Buffer)} and {at} and 0 < {at} <= len({name})"):
-            self.add(f"{name}[{at} - 1], {name}.array = {new}, None")
+        is_buffer = f"type({name}) is {self.constant(parts.Buffer)}" + f" and {at} is not None" * index.nullable
+        with self.block(f"if {is_buffer} and ({item} := {at} - {name}.first) < len({name}) and {item} >= 0"):
+            self.add(f"{name}[{item}] = {new}")
+            self.add(f"{name}.array = None")
+            self.add(f"if {at} < {name}.lower: {name}.lower = {at}")
         with self.block("else"):
             self._change(variable, parts.with_element, Code(at), Code(new))
 
@@ -365,9 +380,18 @@ class Builder:
                 ):
                     with self.guarded(self.guard(sql.inputs), partial(self.assign, variable, sql)):
                         array = variable.declared if self.environment.casts.checks_parts else variable.type
-                        self._change(variable, parts.appended, self._inlined(sql, simple, value, array.element))
+                        self._append(variable, self._inlined(sql, simple, value, array.element))
                     return True
         return False
+
+    def _append(self, variable: Variable, value: Code) -> None:
+        name, new = self.local(variable), self._as_local(value.source)
+        # With a higher first subscript, the new one can overflow.
+        with self.block(f"if type({name}) is {self.constant(parts.Buffer)} and {name}.first <= 1"):
+            self.add(f"{name}.append({new})")
+            self.add(f"{name}.array = None")
+        with self.block("else"):
+            self._change(variable, parts.appended, Code(new))
 
     def _change(self, variable: Variable, function: Callable[..., Any], *values: Code) -> None:
         self.is_valid &= variable in self.facts.buffered or variable not in self._read
@@ -417,7 +441,7 @@ class Builder:
 
     def _expression(self, sql: Sql, declared: SqlType | None, mode: str) -> Code:
         code, guard = self.compiled(sql, declared, mode), self.guard(sql.inputs)
-        return Code(f"({code.source} if {guard} else {self.retyped_value(sql, declared)})") if guard else code
+        return Code(f"({self.retyped_value(sql, declared)} if not {guard} else {code.source})") if guard else code
 
     def compiled(self, sql: Sql, declared: SqlType | None, mode: str = "value") -> Code:
         """Like `value`, where the `guard` of the expression holds."""

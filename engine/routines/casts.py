@@ -65,6 +65,7 @@ class Casts:
     Attributes:
         followed: the declared types that contain row types, each with its version in `dictionary`.
         compiled_for: the definitions from which the declared types come.
+        unchanged_in: the latest definitions for which `at` returned this object. Hot paths test it before they call.
         checks_parts: whether the domains of parsed fields and of appended elements are checked. In the expressions of
             tables and indexes they are not, because nodes of all releases must accept the same rows.
     """
@@ -73,7 +74,7 @@ class Casts:
         self, dictionary: Dictionary, compiled_for: Dictionary | None = None, checks_parts: bool = False
     ) -> None:
         self.dictionary, self.compiled_for = dictionary, compiled_for or dictionary
-        self.checks_parts = checks_parts
+        self.checks_parts, self.unchanged_in = checks_parts, dictionary
         self.followed: dict[SqlType, SqlType] = {}
         self._versions: dict[int, tuple[Dictionary, Casts | None]] = {}
         self._of_values: dict[tuple[SqlType, SqlType | None], RowFunction | None] = {}
@@ -92,6 +93,8 @@ class Casts:
             other.followed = {one: present_type(dictionary, one, self.dictionary) for one in self.followed}
             make_room(self._versions, _KEPT_VERSIONS)
             known = self._versions[id(dictionary)] = dictionary, None if other.followed == self.followed else other
+        if known[1] is None:
+            self.unchanged_in = dictionary
         return known[1] or self
 
     def present(self, declared: SqlType) -> SqlType:
@@ -100,9 +103,9 @@ class Casts:
 
     def present_value(self, host: RoutineHost, txn: Transaction, typed: Typed, declared: SqlType) -> Any:
         """Convert one value to the session's version of a followed type."""
-        casts, (value, kind) = self.at(host.dictionary), typed
-        if casts is self:
-            return self.value(txn, typed, declared)
+        dictionary, (value, kind) = host.plans.catalog.dictionary, typed
+        if dictionary is self.unchanged_in or (casts := self.at(dictionary)) is self:
+            return value if kind is declared else self.value(txn, typed, declared)
         old, new = (shape_of(base_and_domain(one)[0]) for one in (declared, casts.present(declared)))
         has_moved = new.attributes[: len(old.names)] != old.attributes
         if has_moved and isinstance(value, Record) and not kind.is_composite and value.attributes != new.attributes:

@@ -114,9 +114,7 @@ class Commands:
             case [str(name)]:
                 builder.assign_field(Reference(variable, name), node.value)
             case [nodes.Subscript(None, nodes.Sql() as index, False)] if element and not is_vector(variable.type):
-                builder.store_element(
-                    variable, builder.value(index, INTEGER), builder.value_for(variable, node.value, element)
-                )
+                builder.store_element(variable, builder.value(index, INTEGER), node.value, element)
             case _:
                 builder.store_part(variable, self.typed(node.value), list(map(self._step, node.path)))
 

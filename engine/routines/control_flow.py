@@ -265,11 +265,11 @@ class ControlFlow:
         casts, array = builder.constant(builder.environment.casts), self._commands.typed(node.array)
         wanted = builder.constant(declared)
         if declared and any(builder.follows(one.variable) for one in targets):
-            wanted = f"{builder.present_casts()}.present({wanted})"
+            wanted = f"({wanted} if {builder.is_current()} else {builder.present_casts()}.present({wanted}))"
         items = builder.kept(builder.call(parts.items, casts, "txn", array, str(node.slice), wanted))
         with self._loop(f"for {item} in {items}", node):
             if len(targets) == 1:
-                builder.store(targets[0], Code(item))
+                builder.store(targets[0], Code(item), is_tested=True)
             else:
                 for at, (target, kind) in enumerate(zip(targets, types, strict=True)):
                     field = Code(builder.kept(f"None if {item} is None else {item}.values[{at}]"))

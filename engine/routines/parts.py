@@ -27,6 +27,9 @@ from exdbsql.schema.types.value_size import checked_array
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.record import Record
 
+_MAX_INTEGER: Final = 2**31 - 1
+_PADDING: Final = (None,) * 16
+
 
 class Bounds(NamedTuple):
     """The values of a subscript."""
@@ -41,7 +44,7 @@ class Buffer(list[Any]):
 
     Attributes:
         array: the same elements as an immutable value, if that has been needed since the last change.
-        lower: the lower bound. Generated code relies on its being 1 in an object of exactly this class.
+        lower: the lower bound.
         first: the subscript of the first item. NULLs before `lower` let the array grow downwards in constant time.
     """
 
@@ -51,15 +54,12 @@ class Buffer(list[Any]):
     lower: int
 
 
-class _ShiftedBuffer(Buffer):
-    """A buffer with another lower bound."""
-
-    __slots__ = ()
-
-
-def _buffer(elements: Sequence[Any], lower: int, array: Array | None) -> Buffer:
-    buffer = Buffer(elements) if lower == 1 else _ShiftedBuffer(elements)
-    buffer.first, buffer.lower, buffer.array = lower, lower, array
+def _buffer(array: Array) -> Buffer:
+    buffer = Buffer(array.elements)
+    buffer.first = buffer.lower = array.lower
+    buffer.array = array
+    if array.lower > 1:  # It is likely to be filled downwards.
+        buffer[:0], buffer.first = _PADDING, array.lower - len(_PADDING)
     return buffer
 
 
@@ -73,78 +73,46 @@ def whole(held: Buffer | Array | None) -> Array | None:
 
 
 def element(held: Any, index: int | None) -> Any:
-    """``variable[index]``."""
-    if held is None or index is None:
+    """``variable[index]``, unless generated code has found an item of a `Buffer` itself."""
+    if type(held) is not Array or index is None or not 0 <= (at := index - held.lower) < len(elements := held.elements):
         return None
-    elements, at = (held.elements, index - held.lower) if type(held) is Array else (held, index - held.first)
-    if not 0 <= at < len(elements):
-        return None
-    found = elements[at]
-    return None if type(found) is Array else found
+    return None if type(found := elements[at]) is Array else found
 
 
 def with_element(held: Any, index: int | None, value: Any) -> Buffer:
-    """``variable[index] := value``, unless generated code has replaced an element of a `Buffer` itself."""
-    if type(held) is Buffer and index == len(held) + 1:
-        return appended(held, value)
-    if not isinstance(held, Buffer) or index is None:
-        array = assigned_element(whole(held), value, index)
-        return _buffer(array.elements, array.lower, array)
-    if index < held.first:
-        held.first = splice(held, held.first, max(index - len(held), -(2**31)), ())
-    splice(held, held.first, index, (value,))
+    """``variable[index] := value``, unless generated code has replaced an item of a `Buffer` itself."""
+    if type(held) is not Buffer or index is None:
+        return _buffer(assigned_element(whole(held), value, index))
+    if held.first + len(held) == index < _MAX_INTEGER:
+        held.append(value)
+    elif index < held.first:
+        held.first = splice(held, held.first, max(index - len(held), -_MAX_INTEGER - 1), ())
+        held[index - held.first], held.lower = value, index
+    else:
+        splice(held, held.first, index, (value,))
     held.array = None
-    if index >= held.lower:
-        return held
-    if 1 in (index, held.lower):
-        return _buffer(held[index - held.first :], index, None)
-    held.lower = index
     return held
 
 
 def appended(held: Any, value: Any) -> Buffer:
-    """``variable := variable || value``."""
+    """``variable := variable || value``, unless generated code has appended to a `Buffer` itself."""
     if type(held) is Buffer:
-        held.append(value)
-        held.array = None
-        return held
-    if isinstance(held, Buffer):
         return with_element(held, held.first + len(held), value)
-    array = array_append(held, value)
-    return _buffer(array.elements, array.lower, array)
+    return _buffer(array_append(held, value))
 
 
-def length(held: Any, dimension: int) -> int | None:
-    """``array_length(variable, dimension)``. A `Buffer` is never empty."""
-    return array_length(held, dimension) if type(held) is Array else size(held) if dimension == 1 else None
-
-
-def lower_bound(held: Any, dimension: int) -> int | None:
-    """``array_lower(variable, dimension)``."""
-    return array_lower(held, dimension) if type(held) is Array else held.lower if dimension == 1 else None
-
-
-def upper_bound(held: Any, dimension: int) -> int | None:
-    """``array_upper(variable, dimension)``."""
-    if type(held) is Array:
-        return array_upper(held, dimension)
-    return held.first + len(held) - 1 if dimension == 1 else None
-
-
-def size(held: Any) -> int:
-    """``cardinality(variable)``."""
-    return cardinality(held) if type(held) is Array else len(held) + held.first - held.lower
-
+_LENGTH: Final = "{0}.first - {0}.lower + len({0})"  # A buffer is never empty.
+_OF_DIMENSION: Final = (
+    "(%s if (at := {1}) == 1 and type({0}) is Buffer else None if type({0}) is Buffer else read({0}, at))"
+)
+_HAS_ITEM: Final = "type({0}) is Buffer and (item_at := at - {0}.first) >= 0 and item_at < len({0})"
 
 READERS: Final[dict[str, tuple[str, Callable[..., Any]]]] = {
-    "subscript": (
-        "({0}[at - 1] if (at := {1}) and type({0}) is Buffer and 0 < at <= len({0}) else read({0}, at))",
-        element,
-    ),
-    "array_length": ("(len({0}) if (at := {1}) == 1 and type({0}) is Buffer else read({0}, at))", length),
-    "array_lower": ("read({0}, {1})", lower_bound),
-    "array_upper": ("read({0}, {1})", upper_bound),
-    "cardinality": ("read({0})", size),
+    "subscript": ("({0}[item_at] if (at := {1}) is not None and " + _HAS_ITEM + " else read({0}, at))", element),
+    "array_length": (_OF_DIMENSION % _LENGTH, array_length),
+    "array_lower": (_OF_DIMENSION % "{0}.lower", array_lower),
+    "array_upper": (_OF_DIMENSION % "{0}.first - 1 + len({0})", array_upper),
+    "cardinality": (f"({_LENGTH} if type({{0}}) is Buffer else read({{0}}))", cardinality),
 }
 """By the name of a call: the template that reads an array variable without copying it, and its function ``read``."""
 

@@ -82,11 +82,11 @@ class Targets:
 
     def first(self, txn: Transaction, source: NestedStatement | RowSource, rows: list[Row]) -> tuple[int, Any]:
         """The number of rows and the first row. Without rows, all its fields are NULL."""
-        shape = source.record
+        shape, casts = source.record, self._casts
         row = rows[0] if rows else (None,) * len(shape.attributes)
         if self._cast is None:
             return len(rows), Record(row, shape)
-        if self._follows and self._casts.at(source.dictionary) is not self._casts:
+        if self._follows and source.dictionary is not casts.unchanged_in and casts.at(source.dictionary) is not casts:
             return len(rows), next(iter(self.each(txn, source, [row])))
         if not (rows or isinstance(self._types, SqlType)) and any(shape.domains):
             return 0, self._of_nulls.rows(txn, _NO_COLUMNS, [()])[0]  # Unlike a row, a scalar is checked then.

@@ -10,6 +10,7 @@ from itertools import chain
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -167,14 +168,22 @@ class RowSource(NamedTuple):
     dictionary: Dictionary
 
 
+class CatalogHolder(Protocol):
+    """Holds the catalog that a session sees now."""
+
+    catalog: Catalog
+
+
 class RoutineHost(Protocol):
     """The services of a session.
 
     Attributes:
         linked: what the session has prepared for each routine, under its latest search path.
+        plans: gives hot paths `dictionary` without a call.
     """
 
     linked: dict[object, Any]
+    plans: CatalogHolder
 
     @property
     def dictionary(self) -> Dictionary:

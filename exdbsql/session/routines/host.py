@@ -21,6 +21,7 @@ from exdbsql.engine.query.open_query import AHEAD_ROWS, OpenQuery
 from exdbsql.engine.query.runtime.spilling.work_area import work_area
 from exdbsql.engine.routines.compiler import compile_block, compile_routine
 from exdbsql.engine.txn.routine_host import (
+    CatalogHolder,
     NestedStatement,
     RoutineCall,
     RoutineFunction,
@@ -75,6 +76,7 @@ class SessionHost:
         self._functions: dict[RoutineCall | TriggerCall, SessionFunction] = {}
         self._by_identity: dict[int, tuple[object, SessionFunction]] = {}
         self.linked: dict[object, Any] = {}
+        self.plans: CatalogHolder = session.plans
         self.executed_ddl = self.stack.executed_ddl
         self._portals = itertools.count(1)
         self._looped_cursors: list[OpenCursor] = []
@@ -166,7 +168,7 @@ class SessionHost:
     @property
     def dictionary(self) -> Dictionary:
         """The session's definitions."""
-        return self.session.plans.catalog.dictionary
+        return self.plans.catalog.dictionary
 
     def names(self) -> Names:
         """The session's definitions and search path."""

@@ -200,3 +200,23 @@ DO $$ DECLARE p positive_pair; BEGIN
 END $$;
 --> NOTICE: (1,2,3,5)
 --> NOTICE: checked
+CALL renew();
+DO $$ DECLARE r t; q t; all_rows t[] := ARRAY(SELECT t FROM t ORDER BY id); BEGIN
+  FOREACH r IN ARRAY all_rows LOOP
+    RAISE NOTICE '%', r.price; q := r; RAISE NOTICE '%', q;
+    IF r.id = 1 THEN ALTER TABLE t DROP old; END IF;
+  END LOOP;
+END $$;
+--> NOTICE: 50
+--> NOTICE: (1,0,50)
+--> NOTICE: 60
+--> NOTICE: (2,60)
+CALL renew();
+DO $$ DECLARE r t; BEGIN
+  FOREACH r IN ARRAY ARRAY(SELECT t FROM t ORDER BY id) LOOP
+    IF r.id = 1 THEN ALTER TABLE t ADD extra int; END IF;
+    UPDATE t SET price = r.price + 1 WHERE id = r.id;
+  END LOOP;
+  RAISE NOTICE '%', ARRAY(SELECT t FROM t ORDER BY id);
+END $$;
+--> NOTICE: {"(1,0,51,)","(2,9,61,)"}

@@ -164,3 +164,20 @@ CREATE FUNCTION anything() RETURNS SETOF record LANGUAGE plpgsql AS $$ BEGIN RET
 SELECT * FROM anything() AS (a int, b int);
 --> 1|2
 --> 3|4
+DO $$ DECLARE a int[]; n int := 1; at int; seen text := ''; BEGIN
+  FOR i IN 1..900 LOOP
+    n := n * 75 % 65537; at := n % (2 + i % 90) - i % 7;
+    CASE n % 13 WHEN 0 THEN a := NULL; WHEN 1 THEN a := a || i; WHEN 2 THEN a := coalesce(a); ELSE a[at] := i; END CASE;
+    seen := md5(concat_ws(' ', seen, a[at - 1], a[a[at] % 9], array_lower(a, i % 2 + 1), array_upper(a, i % 3),
+      array_length(a, 1), cardinality(a), CASE WHEN i % 3 = 0 THEN a END));
+  END LOOP;
+  RAISE NOTICE '%', seen;
+END $$;
+--> NOTICE: 4fb269b51a431472d8344e8a25ce9a75
+DO $$ DECLARE a int[]; b int[]; BEGIN
+  a[2147483645] := 1; a := a || 2; b[-2147483647] := 1; b[-2147483648] := 2;
+  BEGIN a[2147483647] := 3; EXCEPTION WHEN program_limit_exceeded THEN RAISE NOTICE '% %', a, b; END;
+  BEGIN a := a || 3; EXCEPTION WHEN OTHERS THEN RAISE NOTICE '%', a; END;
+END $$;
+--> NOTICE: [2147483645:2147483646]={1,2} [-2147483648:-2147483647]={2,1}
+--> NOTICE: [2147483645:2147483646]={1,2}
