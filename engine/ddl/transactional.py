@@ -42,11 +42,11 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
 
 
 def with_history(database: EngineState, statement: DdlStatement) -> DdlStatement:
-    """Set `keeps_history` and `marks_checks`. An unchanged statement is not copied: a preview knows it by identity."""
+    """Set `keeps_history` and `keeps_annotations`. Copy only on a change: a preview knows it by identity."""
     keeps = database.has_level_4() and not in_startup_schema()
-    marks = keeps and database.has_level_5() and compiles_current_values()
-    is_same = (statement.keeps_history, statement.marks_checks) == (keeps, marks)
-    return statement if is_same else replace(statement, keeps_history=keeps, marks_checks=marks)
+    annotates = keeps and database.has_level_5() and compiles_current_values()
+    is_same = (statement.keeps_history, statement.keeps_annotations) == (keeps, annotates)
+    return statement if is_same else replace(statement, keeps_history=keeps, keeps_annotations=annotates)
 
 
 def _execute(database: EngineState, transaction: Transaction, statement: DdlStatement) -> None:

@@ -124,9 +124,9 @@ def _applied(dictionary: Dictionary, stmt: ddl.DdlStatement) -> Dictionary:
     if isinstance(stmt, ddl.CreateDomain | ddl.AlterDomain):
         require_independent_domain(dictionary, stmt.new if isinstance(stmt, ddl.AlterDomain) else stmt.type)
     materialized_views.require_applicable(dictionary, stmt)
-    stmt = with_marked_domain(dictionary, stmt) if stmt.marks_checks else stmt
+    stmt = with_marked_domain(dictionary, stmt) if stmt.keeps_annotations else stmt
     made = _completed(dictionary, direct_effect(dictionary, stmt), stmt)
-    return with_marked_table(dictionary, made, stmt) if stmt.marks_checks and made is not dictionary else made
+    return with_marked_table(dictionary, made, stmt) if stmt.keeps_annotations and made is not dictionary else made
 
 
 @overridable

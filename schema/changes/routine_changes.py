@@ -52,8 +52,8 @@ def _check_options(dictionary: Dictionary, routine: Routine, role: str, *, sets_
 
 
 def declared_routine(dictionary: Dictionary, statement: ddl.CreateRoutine) -> Routine:
-    """The `completed` routine of a statement. It keeps its qualifiers only if checks get their marks."""
-    routine = statement.routine if statement.marks_checks else replace(statement.routine, qualifiers=())
+    """The `completed` routine of a statement. It has qualifiers only with `keeps_annotations`."""
+    routine = statement.routine if statement.keeps_annotations else replace(statement.routine, qualifiers=())
     calls = support_calls(routine)
     built_in = {field: bare_name(calls[field][0]) for field, schema in routine.qualifiers if schema == "pg_catalog"}
     return completed(routine.with_support(built_in), dictionary)

@@ -35,7 +35,8 @@ class DdlStatement:
         keeps_oids: whether it maintains `Dictionary.oids`. Otherwise a rename changes the OID of its object.
         keeps_history: whether it also records label renames and the order of unique keys there. Definitions that
             each node derives by itself have no history, so that all nodes agree on them.
-        marks_checks: whether its new checks get `Check.uses_session_zone`.
+        keeps_annotations: whether it stores `Check.uses_session_zone`, `Routine.qualifiers` and the domains of a
+            materialized view. It is false in a start-up schema, and while a node may not understand them.
         only: the name of the table has ONLY.
         is_step: it is part of a larger statement, which deals with the other tables of a partition tree.
     """
@@ -43,7 +44,7 @@ class DdlStatement:
     role: str = SUPERUSER
     keeps_oids: bool = field(default=True, compare=False, repr=False)
     keeps_history: bool = field(default=False, compare=False, repr=False)
-    marks_checks: bool = field(default=False, compare=False, repr=False)
+    keeps_annotations: bool = field(default=False, compare=False, repr=False)
     only: bool = field(default=False, compare=False, repr=False)
     is_step: bool = field(default=False, compare=False, repr=False)
 

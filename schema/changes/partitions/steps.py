@@ -29,8 +29,9 @@ class Steps:
 
     def run(self, statement: DdlStatement) -> None:
         """Apply a statement to the objects that it names, and to no partition of them."""
-        marks = self._whole.marks_checks and isinstance(statement, AlterTable)  # A new partition inherits the marks.
-        step = replace(statement, is_step=True, keeps_history=self._whole.keeps_history, marks_checks=marks)
+        # A new partition inherits the marks of its checks.
+        marks = self._whole.keeps_annotations and isinstance(statement, AlterTable)
+        step = replace(statement, is_step=True, keeps_history=self._whole.keeps_history, keeps_annotations=marks)
         self.record(self.dictionary.with_ddl(step), step)
 
     def alter(self, name: str, *actions: AlterAction, role: str = SUPERUSER) -> None:
