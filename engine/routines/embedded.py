@@ -5,7 +5,7 @@ each shape.
 """
 
 from collections.abc import Callable, Sequence
-from functools import partial
+from functools import cached_property, partial
 from operator import itemgetter
 from typing import Any, Final
 
@@ -34,12 +34,14 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error
 from exdbsql.schema.lexer.statements import first_keywords, split_statements
+from exdbsql.schema.model.named_routines import reached_by_definitions
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Sql
 from exdbsql.schema.plpgsql.source import SELECT
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_statement
+from exdbsql.schema.types.domain_types import Domain, base_and_domain
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.record import Shape
 
@@ -202,8 +204,16 @@ class Dynamic:
                 self._prepared[text, types] = function
         return function(txn, values)
 
+    @cached_property
+    def _computes_stored_values(self) -> bool:
+        """Whether a table, an index or a type may call the routine. Its results must stay those of the releases."""
+        environment, dictionary = self._sites.environment, self._sites.host.names().dictionary
+        return environment.counts_steps or environment.routine_name in reached_by_definitions(dictionary)[0]
+
     def _prepare(self, part: str, text: str, types: Sequence[SqlType], finish: Finish | None) -> RowFunction:
         shown = f'SQL statement "{text}"'
+        if any(isinstance(one, Domain) for one in types) and self._computes_stored_values:
+            types = [base_and_domain(one)[0] for one in types]
         try:
             function = (
                 None if _is_select_into(part) else _statement(self._sites, part, Parameters(types), shown, finish)[1]

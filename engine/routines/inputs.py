@@ -26,6 +26,7 @@ from exdbsql.schema.values.record import Shape
 class Environment:
     """What the statements of one compiled routine share, in all sessions."""
 
+    routine_name: str
     casts: Casts
     program: nodes.Program
     is_read_only: bool

@@ -243,7 +243,9 @@ class _Frame:
         prints = program.options.get("print_strict_params") or options.print_strict_params
         casts = Casts(names.dictionary, checks_parts=not options.counts_steps)
         is_read_only = self.routine.volatility != "volatile"
-        environment = Environment(casts, program, is_read_only, on_conflict, prints == "on", options.counts_steps)
+        environment = Environment(
+            self.routine.name, casts, program, is_read_only, on_conflict, prints == "on", options.counts_steps
+        )
         facts = Facts()
         for passes in count():
             facts.is_pessimistic = passes >= _OPTIMISTIC_PASSES

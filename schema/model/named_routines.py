@@ -40,6 +40,14 @@ def named_objects(
     return routines, types
 
 
+def reached_by_definitions(dictionary: Dictionary) -> tuple[set[str], set[str]]:
+    """The routines that tables, indexes and types may call at any depth, and the types that these routines may name."""
+    users, parts = dictionary.references.keys, ("tables", "indexes", "types")
+    called = [name for name in dictionary.routines if any(users(("routine", name), part) for part in parts)]
+    routines, types = named_objects(dictionary, (one for name in called for one in dictionary.routines[name]))
+    return {*called, *routines}, set(types)
+
+
 def routine_texts(routine: Routine) -> Iterator[str]:
     """The texts of a definition that can contain names."""
     yield from (routine.body, routine.result)

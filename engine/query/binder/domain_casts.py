@@ -18,7 +18,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import InheritedCheck, as_table
-from exdbsql.schema.model.named_routines import named_objects
+from exdbsql.schema.model.named_routines import reached_by_definitions
 from exdbsql.schema.model.search_path import ALL_NAMES, note_names
 from exdbsql.schema.model.table import Check
 from exdbsql.schema.syntax import nodes as syntax
@@ -52,9 +52,7 @@ def with_clause_of(context: StatementContext, operand: syntax.Expression, domain
 def _serves_definitions(dictionary: Dictionary, domain: Domain) -> bool:
     """Whether the routines of tables, indexes or types may name a domain. Queries share the code of these routines."""
     note_names(ALL_NAMES)
-    users, parts = dictionary.references.keys, ("tables", "indexes", "types")
-    called = (name for name in dictionary.routines if any(any(users(("routine", name), part)) for part in parts))
-    return domain.name in named_objects(dictionary, (one for name in called for one in dictionary.routines[name]))[1]
+    return domain.name in reached_by_definitions(dictionary)[1]
 
 
 def _checked(dictionary: Dictionary, domain: Domain, value: Expr) -> Expr:
