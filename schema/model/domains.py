@@ -38,15 +38,22 @@ _over_column: Final = text_cache(1024)(with_renamed_column)
 
 @lazy_dataclass(frozen=True)
 class InheritedCheck(Check):
-    """A check that a column has from a domain. `collation` is that domain's `base_collation`."""
+    """A check that a column has from a domain.
+
+    Attributes:
+        collation: that domain's `base_collation`.
+        plain_expression: `expression` without the COLLATE clauses that hide a nondeterministic collation.
+    """
 
     collation: str | None = None
+    plain_expression: str = ""
 
 
 def expanded(table: Table) -> Table:
     """An equivalent table without domains. A column's own default takes precedence."""
     if table.query is not None:  # As in PostgreSQL, a materialized view takes any row of its query.
         table = replace(table, columns=tuple(replace(one, domain=None) for one in table.columns))
+    inherited: tuple[Check, ...]
     inherited = tuple(check for one in table.columns if one.domain for check in _checks(one.domain, one))
     of_fields = (_field_check(one) for one in table.columns if has_field_domains(one.type))
     inherited += tuple(check for check in of_fields if all(check.expression != one.expression for one in table.checks))
@@ -67,21 +74,23 @@ def _field_check(column: Column) -> Check:
     return Check(FIELD_CHECK, f"{FIELD_CHECK}({quote_name(column.name)})", uses_session_zone=uses_zone)
 
 
-def _checks(domain: Domain, column: Column) -> Iterator[Check]:
+def _checks(domain: Domain, column: Column) -> Iterator[InheritedCheck]:
     for one in domain.chain:
         if isinstance(element := one.element, Domain):
+            call = f"{ELEMENT_CHECK}({quote_name(column.name)}"
             if element.forbids_null:
-                yield Check(ELEMENT_CHECK, f"{ELEMENT_CHECK}({quote_name(column.name)})")
+                yield InheritedCheck(ELEMENT_CHECK, f"{call})", plain_expression=f"{call})")
             for check in _checks(element, column):
-                yield replace(check, expression=f"{ELEMENT_CHECK}({quote_name(column.name)}, {check.expression})")
+                plain = f"{call}, {check.plain_expression})"
+                yield replace(check, expression=f"{call}, {check.expression})", plain_expression=plain)
         for name, text, is_valid, uses_zone in one.checks:
-            yield InheritedCheck(name, _condition(text, column), is_valid, uses_zone, one.base_collation)
+            plain = _over_column(text, VALUE, column.name)
+            condition = plain if column.key_rule is None else _condition(text, column)
+            yield InheritedCheck(name, condition, is_valid, uses_zone, one.base_collation, plain)
 
 
 def _condition(text: str, column: Column) -> str:
     """A constraint of a domain over a column. As in PostgreSQL, VALUE has neither's nondeterministic collation."""
-    if column.key_rule is None:
-        return _over_column(text, VALUE, column.name)
     for start in sorted((one.start for one in find_all(parse_expression(text), nodes.ColumnRef)), reverse=True):
         text = f'{text[:start]}({quote_name(column.name)} COLLATE "default"){text[next(scan(text, start)).end :]}'
     return text

@@ -137,15 +137,16 @@ def generated_columns(table: Table, dictionary: Dictionary, rel: int) -> tuple[t
 def bound_check(dictionary: Dictionary, table: Table, check: Check, rel: int = ROW_REL) -> Expr:
     """The condition of a CHECK over a row of `table`.
 
-    A domain's check keeps its column's collation if it binds with that, because the stored rows have passed it so.
+    A domain's check uses its column's collation where possible, because releases checked the stored rows that way.
+    Otherwise it uses the collation of the domain's base type, as in PostgreSQL.
     """
     try:
         context, node, value = stored_expression(check.expression, dictionary, table, rel, "CHECK")
-    except NotSupportedError:
+    except (NotSupportedError, ProgrammingError):  # It needs an ICU order, or its COLLATE clauses conflict.
         if not isinstance(check, InheritedCheck):
             raise
         table = replace(table, columns=tuple(replace(one, collation=check.collation) for one in table.columns))
-        context, node, value = stored_expression(check.expression, dictionary, table, rel, "CHECK")
+        context, node, value = stored_expression(check.plain_expression, dictionary, table, rel, "CHECK")
     if not any(isinstance(part, Clock) for part in walk(value)):
         value = without_clock(value) if check.uses_session_zone else evaluated_in_utc(without_clock(value))
     return operators.boolean(context, node, value, "CHECK")
