@@ -33,7 +33,7 @@ def result_expression(
 
     The fields of the result are checked against their domains if the `domains` of the columns are given.
     """
-    expected, domain = base_and_domain(call.result_type)
+    expected, _ = base_and_domain(call.result_type)
     result = present_type(dictionary, expected)
 
     def mismatch(detail: str) -> ProgrammingError:
@@ -67,13 +67,13 @@ def result_expression(
         if len(row) != len(result.attributes):
             raise mismatch(f"Final statement returns too {'many' if len(row) > len(pairs) else 'few'} columns.")
         declared = declared_fields(result if result.is_composite else call.declared_result)
-        fields = map(partial(_field, dictionary), starmap(_assigned, pairs), declared, domains or declared)
+        fields = map(partial(_checked, dictionary), starmap(_assigned, pairs), declared, domains or declared)
         value = record_call(result, list(fields))
     value = value if result == expected else in_version(dictionary, value, expected)
-    return value if domain is None else domain_casts.checked(dictionary, domain, value)
+    return _checked(dictionary, value, call.result_type, domains[0] if len(domains) == 1 else None)
 
 
-def _field(dictionary: Dictionary, value: Expr, declared: SqlType, given: SqlType | None) -> Expr:
+def _checked(dictionary: Dictionary, value: Expr, declared: SqlType, given: SqlType | None) -> Expr:
     needed = needed_type(declared, given)
     return domain_casts.checked(dictionary, needed, value) if isinstance(needed, Domain) else value
 
