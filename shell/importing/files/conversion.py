@@ -29,6 +29,8 @@ _FAMILIES: Final = {
     r"bool(ean)?": ("boolean",),
     r"time(tz)?|uuid|interval|jsonb?": ("time", "uuid"),
 }
+_NEVER_EMPTY: Final = re.compile(r"(?i).*\]|inet|cidr|macaddr8?|(int[48]|num|ts|tstz|date)(multi)?range")
+"""The types without a family for which an empty text is invalid."""
 _DATE: Final = re.compile(r" *(\d\d?)[-/.] ?(\d\d?)[-/.] ?(\d\d?|\d{4})\b", re.ASCII)
 _ZERO_FRACTION: Final = re.compile(r"(?<=\d)\.0+$", re.MULTILINE)
 _TRUTH: Final = dict.fromkeys(spellings.TRUE_WORDS, "t") | dict.fromkeys(spellings.FALSE_WORDS, "f")
@@ -138,7 +140,7 @@ class Columns:
     def _converters(self, at: int, sql_type: str) -> Iterator[Convert]:
         profile, family = self._profiles[at], type_family(sql_type)
         fits = profile.best_fits(family) if profile.sql_type in family else []
-        if family and (profile.has_empty_strings or not fits):
+        if (family or _NEVER_EMPTY.fullmatch(sql_type)) and (profile.has_empty_strings or not fits):
             yield _empty_to_null
         if family == ("boolean",) and spellings.BOOLEAN not in fits:
             yield _booleans
