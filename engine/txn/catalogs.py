@@ -222,7 +222,8 @@ class SessionCatalog:
     @property
     def dictionary(self) -> Dictionary:
         """The definitions."""
-        return definitions_in_force(self).dictionary
+        seen, both = self._seen  # PL/pgSQL asks at each use of a whole row.
+        return (both if seen is not None and seen is self._below.in_force else definitions_in_force(self)).dictionary
 
     @property
     def tables(self) -> Mapping[str, StoredTable]:
