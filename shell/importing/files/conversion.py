@@ -213,7 +213,7 @@ def _shown_conventions(profiles: Sequence[Profile], family: tuple[str, ...]) -> 
 
 
 def _empty_to_null(fields: list[str]) -> list[str]:
-    return [field or NULL for field in fields]
+    return [field if field.strip(" ") else NULL for field in fields]
 
 
 def _booleans(fields: list[str]) -> list[str]:

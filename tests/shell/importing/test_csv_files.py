@@ -251,7 +251,7 @@ def test_a_point_that_could_group_thousands_is_reported(load):
 
 @pytest.mark.parametrize(("kind", "value"), [("text[]", "[0:1]={a,b}"), ("inet", "::1"), ("int4range", "[1,3)")])
 def test_a_quoted_empty_field_is_null_in_a_type_that_is_never_inferred(tmp_path, kind, value):
-    (path := tmp_path / "a.csv").write_text(f'"a","b"\n"1","{value}"\n"2",""\n')
+    (path := tmp_path / "a.csv").write_text(f'"a","b"\n"1","{value}"\n"2",""\n3, \n')
     folder, runner = str(tmp_path / "data"), CliRunner()
     assert runner.invoke(main, ["import", str(path), folder, "--type", f"b={kind}"]).exit_code == 0
     result = runner.invoke(main, ["shell", folder, "-Atc", "SELECT a, b FROM a WHERE b IS NOT NULL"])
