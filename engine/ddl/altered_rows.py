@@ -463,8 +463,8 @@ def _confirm_values(
 ) -> None:
     """Like `_evaluate`, for a large table. It raises _NewValueError unless all values stay, as from integer to bigint."""
     kept = step.recomputed.items()
-    if len(kept) < sum(source.is_computed for source in step.sources):
-        raise _NewValueError
+    if any(source.is_computed and source.position is None for source in altered.mapping.sources):
+        raise _NewValueError  # No stored column has the values, also if an earlier action added or converted them.
 
     def check(row: Row) -> Row:
         new = change(row)

@@ -49,6 +49,7 @@ STATEMENTS = [
     "UPDATE t SET m = 'top' WHERE id = 5",
     "ALTER TYPE mood ADD VALUE 'middle' BEFORE 'high'",
     "ALTER TYPE mood RENAME VALUE 'high' TO 'good'",
+    "DO 'BEGIN ALTER TABLE t ADD late int DEFAULT 7; ALTER TABLE t ALTER late TYPE bigint; END'",
     "ALTER TABLE t DROP CONSTRAINT t_pkey",
     "CREATE MATERIALIZED VIEW v AS SELECT id, s FROM t",
     "REFRESH MATERIALIZED VIEW v",
