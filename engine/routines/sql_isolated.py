@@ -8,10 +8,13 @@ and session state are refused, and counts limit its loops and calls.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable
+from functools import cache, partial
 from types import SimpleNamespace
 from typing import Any, Final, NoReturn, TypeVar, cast
 
 from exdbsql.engine.mvcc.tables.catalog import Definitions
+from exdbsql.engine.query.binder.system.system_relations import new_source
+from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.engine.query.definitions.index_routines import reachable
 from exdbsql.engine.query.ir.volatility import not_isolated
 from exdbsql.engine.query.prepare import Planner
@@ -30,6 +33,7 @@ from exdbsql.schema.syntax.parse import is_utility
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.values.date_style import ISO_ONLY
+from exdbsql.schema.values.object_names import with_names
 
 T = TypeVar("T")
 
@@ -44,9 +48,15 @@ def isolated_function(compile_routine: Compiler, dictionary: Dictionary, call: R
     """A routine as a function that ignores its transaction. Several threads may call it at once."""
     routines = _Routines(compile_routine, reachable(dictionary, [call.routine]))
     session = SimpleNamespace(host=routines, current_user=SUPERUSER, settings=None)
-    return lambda txn, *inputs: ISO_ONLY.run(
-        routines.function(call), _Evaluation(session, routines.dictionary), *inputs
-    )
+
+    @cache
+    def own_names() -> ObjectNames:
+        return ObjectNames(new_source(Names(routines.dictionary, own_path(call.routine))))
+
+    def evaluate(txn: Any, *inputs: Any) -> Any:
+        return ISO_ONLY.run(routines.function(call), _Evaluation(session, routines.dictionary), *inputs)
+
+    return partial(with_names, own_names, evaluate)
 
 
 class _Evaluation:

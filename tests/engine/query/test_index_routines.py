@@ -39,6 +39,17 @@ def con():
         yield con
 
 
+def test_keys_have_the_names_of_types_after_a_restart(tmp_path):
+    with connect(tmp_path / "db") as con:
+        con.execute(
+            "CREATE FUNCTION k(text) RETURNS text IMMUTABLE AS 'BEGIN RETURN $1 || pg_typeof($1); END' LANGUAGE plpgsql"
+        )
+        con.execute("CREATE TABLE t AS SELECT g::text AS a FROM generate_series(1, 100) g")
+        con.execute("CREATE INDEX ON t (k(a))")
+    with connect(tmp_path / "db") as con:
+        assert con.execute("SELECT a FROM t WHERE k(a) = '7text'").fetchall() == [("7",)]
+
+
 def test_keys_ignore_the_session_and_survive_a_restart(tmp_path):
     with connect(tmp_path / "db") as con:
         for statement in (*SCHEMA, "SET search_path = ''", "SET TimeZone = 'Asia/Tokyo'"):
