@@ -81,6 +81,14 @@ def retyped_beside_an_equal_overload(d):
 
 
 @known
+def routine_named_like_a_built_in(d):
+    """DDL looks only among the users' routines (docs/reference/routines.md)."""
+    named = re.match(r'routine name "(\w+)" is not unique', d.expected.message)
+    query = "SELECT FROM pg_proc WHERE proname = '{}' AND pronamespace = 'pg_catalog'::regnamespace"
+    return named and not d.actual.sqlstate and d.session.require(query.format(named[1]))
+
+
+@known
 def ddl_beside_deferred_checks(d):
     """Deferred constraints are not triggers, so they do not prevent DDL on their table (docs/reference/definitions.md)."""
     return d.expected.sqlstate == "55006" and "pending trigger events" in d.expected.message
@@ -152,7 +160,7 @@ def action_before_check(d):
         return False
     if remaining := re.match(r'update or delete .* constraint "(.+)" on table "(.+)"', d.expected.message):
         name, table = remaining.groups()
-    elif re.match(r"MERGE .* THEN DELETE|UPDATE \S+ SET id = id \+", d.statement):
+    elif re.match(r"MERGE .* THEN DELETE|(MERGE .* )?UPDATE .*SET (.*, )?id = (t\.)?id \+", d.statement):
         table, name = re.findall(r'"(.+?)"', d.expected.message)[:2]
     else:
         return False
