@@ -447,7 +447,7 @@ class Builder:
         """Like `value`, where the `guard` of the expression holds."""
         simple = self._bound(sql, declared)
         if simple is None:
-            if (key := (sql.text, sql.shown, sql.scope, declared)) not in self._deferred:
+            if (key := (sql.text, sql.shown, sql.scope, sql.keeps_domain, declared)) not in self._deferred:
                 self._deferred[key] = ExpressionCode(self.environment.casts, sql, declared)
             site = self.site(Expression, code=self._deferred[key])
             return Code(f"{site}.run(txn, {self.inputs(sql)})", declared is not None)
@@ -477,7 +477,9 @@ class Builder:
             return None
 
         def generated() -> Code:
-            return self.code(self.environment.casts.expression(rewrite(whole, from_locals), declared), sources, mode)
+            return self.code(
+                self.environment.casts.expression(rewrite(whole, from_locals), declared, simple.domain), sources, mode
+            )
 
         return deeply(generated)
 

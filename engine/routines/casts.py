@@ -115,8 +115,9 @@ class Casts:
                 raise changed_type(host, declared)
         return casts.value(txn, typed, casts.present(declared))
 
-    def expression(self, value: Expr, declared: SqlType | None) -> Expr:
+    def expression(self, value: Expr, declared: SqlType | None, own_domain: SqlType | None = None) -> Expr:
         """The converted expression, or `value` itself if it needs no conversion."""
+        declared = needed_type(declared, own_domain) if self.checks_parts else declared
         source = value.type or TEXT
         if declared is None:
             return Call(TEXT, False, "typed", "({0}, kind)", (value,), strict=False, names=(("kind", source),))
@@ -149,8 +150,8 @@ class Casts:
         """The function that converts the only field of a row, or None if nothing changes."""
         key = source, declared
         if key not in self._of_values:
-            given = input_at(0, source)
-            converted = self.expression(given, declared)
+            given = input_at(0, base_and_domain(source)[0])
+            converted = self.expression(given, declared, source)
             self._of_values[key] = None if converted is given else function_of(converted, self.dictionary)
         return self._of_values[key]
 

@@ -129,7 +129,7 @@ class ExpressionCode:
                 return input_at(position, expr.type)
             return Call(expr.type, True, "field", f"{{0}}.values[{field}]", (input_at(position, expr.type, False),))
 
-        value = self._casts.expression(rewrite(simple.expr, from_inputs), self._declared)
+        value = self._casts.expression(rewrite(simple.expr, from_inputs), self._declared, simple.domain)
         function = function_of(narrowed(value, ()).expr, names.dictionary)
         is_folded = simple.is_independent and not (simple.uses or may_be_inlined(simple))
         return simple, _with_context(function, self.sql.shown) if is_folded else function

@@ -145,12 +145,14 @@ class Simple(NamedTuple):
     Attributes:
         is_independent: whether it depends on no definition, so that it can be part of the routine's function.
         needs_statement: whether it depends on more than types and routines, so that only the pipeline may run it.
+        domain: that of its value, if any.
     """
 
     expr: Expr
     uses: tuple[Variable, ...]
     is_independent: bool
     needs_statement: bool
+    domain: SqlType | None
 
 
 def bind_simple(sql: nodes.Sql, variables: VisibleVariables, names: Names, declared: SqlType | None) -> Simple | None:
@@ -170,7 +172,7 @@ def bind_simple(sql: nodes.Sql, variables: VisibleVariables, names: Names, decla
     expr = bound.expr
     if sql.keeps_domain and bound.domain:
         expr = Call(parameter_type(expr.known_type, bound.domain), expr.nullable, "domain", "{0}", (expr,))
-    return Simple(expr, bound.uses, not (depends or needs_statement), needs_statement)
+    return Simple(expr, bound.uses, not (depends or needs_statement), needs_statement, bound.domain)
 
 
 def may_be_inlined(simple: Simple) -> bool:

@@ -1,6 +1,7 @@
 """Generates the code of RETURN, RETURN NEXT and RETURN QUERY."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Final, Literal, NamedTuple
 
 from exdbsql.engine.query.functions.conversions import shape_of
@@ -12,7 +13,7 @@ from exdbsql.engine.routines.commands import Commands
 from exdbsql.schema import sqlstate
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Reference
-from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.domain_types import Domain, base_and_domain
 from exdbsql.schema.types.pseudo_types import VOID
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.record import Record
@@ -116,8 +117,10 @@ class Returns:
         builder, declared = self._builder, self._result.type
         if (variable := self._row_variable(sql)) is not None and builder.follows(variable):
             return self._as_compiled(variable)
+        if base_and_domain(declared)[1] is not None and not builder.environment.counts_steps:
+            sql = replace(sql, keeps_domain=True)  # See `needed_type`.
         expr, casts = builder.known(sql), builder.environment.casts
-        kind = None if expr is None or builder.guard(sql.inputs) else expr.type
+        kind = None if expr is None or builder.guard(sql.inputs) or isinstance(expr.type, Domain) else expr.type
         if kind is not None and (kind == declared or not base_and_domain(declared)[0].is_record):
             value = builder.value(sql, kind)
             name, builder.context = builder.kept(value.source), casting

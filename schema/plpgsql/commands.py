@@ -130,8 +130,7 @@ def read_query(source: Source, end: str) -> nodes.Query:
 def _using(source: Source, *ends: str) -> list[nodes.Sql]:
     source.expect("using")
     values = source.reader.list_of(lambda _: source.expression(*ends, ","))
-    # The scope is copied, because equal texts in one scope share their code.
-    return [replace(one, scope=replace(one.scope), keeps_domain=True) for one in values]
+    return [replace(one, keeps_domain=True) for one in values]
 
 
 def read_execute(source: Source) -> nodes.Statement:
