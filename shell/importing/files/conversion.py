@@ -29,7 +29,7 @@ _FAMILIES: Final = {
     r"bool(ean)?": ("boolean",),
     r"time(tz)?|uuid|interval|jsonb?": ("time", "uuid"),
 }
-_NEVER_EMPTY: Final = re.compile(r"(?i).*\]|inet|cidr|macaddr8?|(int[48]|num|ts|tstz|date)(multi)?range")
+_NEVER_EMPTY: Final = re.compile(r"(?i).*\]|inet|cidr|(int[48]|num|ts|tstz|date)(multi)?range")
 """The types without a family for which an empty text is invalid."""
 _DATE: Final = re.compile(r" *(\d\d?)[-/.] ?(\d\d?)[-/.] ?(\d\d?|\d{4})\b", re.ASCII)
 _ZERO_FRACTION: Final = re.compile(r"(?<=\d)\.0+$", re.MULTILINE)
