@@ -68,13 +68,19 @@ class Casts:
         unchanged_in: the latest definitions for which `at` returned this object. Hot paths test it before they call.
         checks_parts: whether the domains of parsed fields and of appended elements are checked. In the expressions of
             tables and indexes they are not, because nodes of all releases must accept the same rows.
+        trusts_domains: whether a value skips the check of the domain that it has. It does not in an index, for the same
+            reason. Nor does it in a trigger, because the fields of NEW may not have been checked yet.
     """
 
     def __init__(
-        self, dictionary: Dictionary, compiled_for: Dictionary | None = None, checks_parts: bool = False
+        self,
+        dictionary: Dictionary,
+        compiled_for: Dictionary | None = None,
+        checks_parts: bool = False,
+        trusts_domains: bool = False,
     ) -> None:
         self.dictionary, self.compiled_for = dictionary, compiled_for or dictionary
-        self.checks_parts, self.unchanged_in = checks_parts, dictionary
+        self.checks_parts, self.trusts_domains, self.unchanged_in = checks_parts, trusts_domains, dictionary
         self.followed: dict[SqlType, SqlType] = {}
         self._versions: dict[int, tuple[Dictionary, Casts | None]] = {}
         self._of_values: dict[tuple[SqlType, SqlType | None], RowFunction | None] = {}
@@ -89,7 +95,7 @@ class Casts:
         """The conversions for other definitions. They are these, unless a followed type differs."""
         known = self._versions.get(id(dictionary))
         if known is None:
-            other = Casts(dictionary, self.compiled_for, self.checks_parts)
+            other = Casts(dictionary, self.compiled_for, self.checks_parts, self.trusts_domains)
             other.followed = {one: present_type(dictionary, one, self.dictionary) for one in self.followed}
             make_room(self._versions, _KEPT_VERSIONS)
             known = self._versions[id(dictionary)] = dictionary, None if other.followed == self.followed else other
@@ -116,8 +122,8 @@ class Casts:
         return casts.value(txn, typed, casts.present(declared))
 
     def expression(self, value: Expr, declared: SqlType | None, own_domain: SqlType | None = None) -> Expr:
-        """The converted expression, or `value` itself if it needs no conversion."""
-        declared = needed_type(declared, own_domain) if self.checks_parts else declared
+        """The converted expression, or `value` itself if it needs no conversion. `own_domain` is that of `value`."""
+        declared = needed_type(declared, own_domain) if self.trusts_domains else declared
         source = value.type or TEXT
         if declared is None:
             return Call(TEXT, False, "typed", "({0}, kind)", (value,), strict=False, names=(("kind", source),))
