@@ -8,7 +8,7 @@ and session state are refused, and counts limit its loops and calls.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable
-from functools import cache, partial
+from functools import cache
 from types import SimpleNamespace
 from typing import Any, Final, NoReturn, TypeVar, cast
 
@@ -32,8 +32,8 @@ from exdbsql.schema.notices import Notice
 from exdbsql.schema.syntax.parse import is_utility
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.threads.recursion import recursive
+from exdbsql.schema.values import object_names
 from exdbsql.schema.values.date_style import ISO_ONLY
-from exdbsql.schema.values.object_names import with_names
 
 T = TypeVar("T")
 
@@ -54,9 +54,11 @@ def isolated_function(compile_routine: Compiler, dictionary: Dictionary, call: R
         return ObjectNames(new_source(Names(routines.dictionary, own_path(call.routine))))
 
     def evaluate(txn: Any, *inputs: Any) -> Any:
+        if object_names.current.get() is None:  # Without a session, a `regtype` would be printed as a number.
+            return object_names.with_names(own_names, evaluate, txn, *inputs)
         return ISO_ONLY.run(routines.function(call), _Evaluation(session, routines.dictionary), *inputs)
 
-    return partial(with_names, own_names, evaluate)
+    return evaluate
 
 
 class _Evaluation:

@@ -50,6 +50,15 @@ def test_keys_have_the_names_of_types_after_a_restart(tmp_path):
         assert con.execute("SELECT a FROM t WHERE k(a) = '7text'").fetchall() == [("7",)]
 
 
+def test_a_session_resolves_the_name_in_a_regclass_variable(con):
+    body = "DECLARE r regclass := 't'::text; BEGIN RETURN $1; END"
+    con.execute(f"CREATE FUNCTION k(integer) RETURNS integer IMMUTABLE LANGUAGE plpgsql AS $$ {body} $$")
+    con.execute("CREATE TABLE u (id integer)")
+    con.execute("CREATE INDEX ON u (k(id))")
+    con.execute("INSERT INTO u VALUES (2)")
+    assert con.execute("SELECT id FROM u WHERE k(id) = 2").fetchall() == [(2,)]
+
+
 def test_keys_ignore_the_session_and_survive_a_restart(tmp_path):
     with connect(tmp_path / "db") as con:
         for statement in (*SCHEMA, "SET search_path = ''", "SET TimeZone = 'Asia/Tokyo'"):
