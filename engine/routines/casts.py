@@ -68,8 +68,8 @@ class Casts:
         unchanged_in: the latest definitions for which `at` returned this object. Hot paths test it before they call.
         checks_parts: whether the domains of parsed fields and of appended elements are checked. In the expressions of
             tables and indexes they are not, because nodes of all releases must accept the same rows.
-        trusts_domains: whether a value skips the check of the domain that it has. It does not in an index, for the same
-            reason. Nor does it in a trigger, because the fields of NEW may not have been checked yet.
+        trusts_domains: whether a value skips the check of the domain that it has. A polymorphic routine needs that
+            (`needed_type`). Other routines check, because the fields of NEW and of literals may be invalid.
     """
 
     def __init__(

@@ -241,7 +241,7 @@ class _Frame:
             program = parse_body(body, self.heading, DeclaredTypes(names), check)
         on_conflict = program.options.get("variable_conflict") or options.variable_conflict
         prints = program.options.get("print_strict_params") or options.print_strict_params
-        trusts_domains = not (options.counts_steps or self.is_trigger)
+        trusts_domains = not options.counts_steps and any(one.type in POLYMORPHIC for one in self.routine.inputs)
         casts = Casts(names.dictionary, checks_parts=not options.counts_steps, trusts_domains=trusts_domains)
         is_read_only = self.routine.volatility != "volatile"
         environment = Environment(

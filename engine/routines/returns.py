@@ -117,7 +117,7 @@ class Returns:
         builder, declared = self._builder, self._result.type
         if (variable := self._row_variable(sql)) is not None and builder.follows(variable):
             return self._as_compiled(variable)
-        if base_and_domain(declared)[1] is not None and not builder.environment.counts_steps:
+        if base_and_domain(declared)[1] is not None and builder.environment.casts.trusts_domains:
             sql = replace(sql, keeps_domain=True)  # See `needed_type`.
         expr, casts = builder.known(sql), builder.environment.casts
         kind = None if expr is None or builder.guard(sql.inputs) or isinstance(expr.type, Domain) else expr.type

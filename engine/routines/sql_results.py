@@ -19,6 +19,7 @@ from exdbsql.engine.routines.casts import declared_fields, needed_type
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.routine_types import POLYMORPHIC
 from exdbsql.schema.model.routines import INVALID_DEFINITION
 from exdbsql.schema.types.domain_types import Domain, base_and_domain
 from exdbsql.schema.types.sql_types import SqlType, record_of
@@ -70,7 +71,8 @@ def result_expression(
         fields = map(partial(_checked, dictionary), starmap(_assigned, pairs), declared, domains or declared)
         value = record_call(result, list(fields))
     value = value if result == expected else in_version(dictionary, value, expected)
-    return _checked(dictionary, value, call.result_type, domains[0] if len(domains) == 1 else None)
+    is_trusted = call.routine.result in POLYMORPHIC and len(domains) == 1  # See `Casts.trusts_domains`.
+    return _checked(dictionary, value, call.result_type, domains[0] if is_trusted else None)
 
 
 def _checked(dictionary: Dictionary, value: Expr, declared: SqlType, given: SqlType | None) -> Expr:
