@@ -68,8 +68,8 @@ class Casts:
         unchanged_in: the latest definitions for which `at` returned this object. Hot paths test it before they call.
         checks_parts: whether the domains of parsed fields and of appended elements are checked. In the expressions of
             tables and indexes they are not, because nodes of all releases must accept the same rows.
-        trusts_domains: whether a value skips the check of the domain that it has. A polymorphic routine needs that
-            (`needed_type`). Other routines check, because the fields of NEW and of literals may be invalid.
+        trusts_domains: whether `needed_type` applies to single values, as it does to rows. It does in a polymorphic
+            routine that no index calls, which must pass on an outer join's NULL. A field of NEW may be unchecked.
     """
 
     def __init__(

@@ -54,7 +54,8 @@ def isolated_function(compile_routine: Compiler, dictionary: Dictionary, call: R
         return ObjectNames(new_source(Names(routines.dictionary, own_path(call.routine))))
 
     def evaluate(txn: Any, *inputs: Any) -> Any:
-        if object_names.current.get() is None:  # Without a session, a `regtype` would be printed as a number.
+        # Without names, a `regtype` prints as a number. A session keeps its own, because only they include tables.
+        if object_names.current.get() is None:
             return object_names.with_names(own_names, evaluate, txn, *inputs)
         return ISO_ONLY.run(routines.function(call), _Evaluation(session, routines.dictionary), *inputs)
 

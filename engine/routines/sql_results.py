@@ -71,7 +71,8 @@ def result_expression(
         fields = map(partial(_checked, dictionary), starmap(_assigned, pairs), declared, domains or declared)
         value = record_call(result, list(fields))
     value = value if result == expected else in_version(dictionary, value, expected)
-    is_trusted = call.routine.result in POLYMORPHIC and len(domains) == 1  # See `Casts.trusts_domains`.
+    # See `Casts.trusts_domains`.
+    is_trusted = len(domains) == 1 and any(one.type in POLYMORPHIC for one in call.routine.inputs)
     return _checked(dictionary, value, call.result_type, domains[0] if is_trusted else None)
 
 

@@ -53,6 +53,7 @@ class Binder(NamedTuple, Generic[D]):
     result_type: Callable[[str, D], str]
     is_built_in_function: Callable[[str], bool]
     built_in_inputs: Callable[[str], list[tuple[str, ...]]]
+    with_checked_fields: Callable[[D, Any], Any]
     is_hidden: Callable[[Routine, Sequence[str]], bool]
     is_member: Callable[[Manifest, str, Sequence[str] | None], bool]
     partition_key_types: Callable[[D, Table], list[SqlType]]

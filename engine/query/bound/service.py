@@ -9,6 +9,7 @@ from exdbsql.engine.query.binder.functions.calls import is_built_in_function
 from exdbsql.engine.query.binder.queries.query import row_binder
 from exdbsql.engine.query.binder.queries.view_rules import view_row_type
 from exdbsql.engine.query.binder.routines.routine_aggregates import applied
+from exdbsql.engine.query.binder.scalars import field_domains
 from exdbsql.engine.query.bound.binding import column_names, row_type_of, shown_text
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.explicit import explicit_text
@@ -89,6 +90,7 @@ BINDER: Final[Binder[Dictionary]] = Binder(
     result_type=result_type,
     is_built_in_function=is_built_in_function,
     built_in_inputs=built_in_inputs,
+    with_checked_fields=field_domains.checked,
     is_hidden=is_hidden,
     is_member=is_member,
     partition_key_types=partition_key_types,

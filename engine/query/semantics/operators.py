@@ -35,6 +35,7 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import leftmost
 from exdbsql.schema.threads import decimal_context
 from exdbsql.schema.types.catalog_types import CatalogType, cast_result, is_vector
+from exdbsql.schema.types.nested_types import has_field_domains
 from exdbsql.schema.types.sql_types import (
     BOOLEAN,
     BYTEA,
@@ -50,7 +51,7 @@ from exdbsql.schema.types.sql_types import (
     TIME,
     SqlType,
 )
-from exdbsql.schema.versioning.overrides import overridable
+from exdbsql.schema.versioning.overrides import in_startup_schema, overridable
 
 COMPARISONS: Final = {"=": "==", "<>": "!=", "<": "<", "<=": "<=", ">": ">", ">=": ">="}
 """The comparison operators of SQL, and their names in `Compare`."""
@@ -281,9 +282,12 @@ def typed(context: StatementContext, node: syntax.Node | None, expr: Expr, defau
 
 def coerced(context: StatementContext, node: syntax.Node | None, expr: Expr, target: SqlType) -> Expr:
     """`expr` converted implicitly to `target`; the types are known to allow it."""
-    if expr.type is None:
-        return resolved(context, node, expr, target, STRICT)
-    return convert(as_parent_row(context.dictionary, expr, target), target)
+    if expr.type is not None:
+        return convert(as_parent_row(context.dictionary, expr, target), target)
+    value = resolved(context, node, expr, target, STRICT)
+    if has_field_domains(target) and not (context.computes_stored_values or in_startup_schema()):
+        value = context.dictionary.binder.with_checked_fields(context.dictionary, value)
+    return value
 
 
 def resolved(
