@@ -172,4 +172,5 @@ def test_metrics_pass_promtool_and_are_documented(cluster):
     manual = (Path(__file__).parents[2] / "docs/reference/monitoring.md").read_text(encoding="utf-8")
     assert re.findall(r"^# HELP exdbsql_(\w+) \w", text, re.MULTILINE) == names
     alerts = re.findall(r"`(\w+)`", manual.split("| Metrics | Problem |")[1].split("\n\n")[0])
-    assert set(alerts) - set(names) <= {"archive_lag_seconds", "table_quarantined_rows"}  # This cluster has neither.
+    # This cluster has no archive and no quarantine.
+    assert set(alerts) - set(names) <= {"archive_failures_total", "archive_lag_seconds", "table_quarantined_rows"}
