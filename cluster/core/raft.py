@@ -80,6 +80,7 @@ from exdbsql.cluster.core.ready import (
 )
 from exdbsql.cluster.core.recovery import Recovery
 from exdbsql.cluster.core.repair import Repair
+from exdbsql.cluster.core.round_trips import RoundTrips
 from exdbsql.cluster.core.settings import ReplicaConfig
 from exdbsql.cluster.core.sites import LEADER_TIMEOUT_BEATS, Sites
 from exdbsql.cluster.core.spool import Spool
@@ -173,6 +174,7 @@ class Core:
         self.unsaved_from: int | None = None
         self.unsaved_snapshot: SnapshotData | None = None
 
+        self.round_trips = RoundTrips(self)
         self.sites = Sites(self)
         self.health = Health(self)
         self.long_work = LongWork(self)

@@ -140,12 +140,13 @@ class ReadyLoop:
         action(*arguments)
 
     def measure_links(self) -> None:
-        """Decide whether commits may wait for each other. Called periodically.
+        """Measure the round trips, and decide whether commits may wait for each other. Called periodically.
 
         `is_far` governs the rounds of this node's threads. A leader's batches also share syncs, so they pay on slower
         links too.
         """
         if self.transport is not None:
+            self.replica.core.round_trips.measured_ms = self.transport.measure_round_trips()
             self.is_far = self.transport.round_trip_s() > FAR_S
             leading = self.replica.core.leading
             may_batch = self._disk is not None and bool(leading.progress)

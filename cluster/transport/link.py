@@ -47,6 +47,12 @@ LINGER_S: Final = 0.3
 NEAR_S: Final = 0.001
 """One ping that is answered so soon makes a connection near for good, because a saturated peer answers all late."""
 
+SAMPLES: Final = 5
+"""The measured round trip is the least of so many answered pings, because a busy peer answers late."""
+
+OPEN_PINGS: Final = 32
+"""The most unanswered pings whose times a link remembers."""
+
 _MIN_RTT: Final = struct.Struct("=148xI")
 """tcpi_min_rtt, in µs, within Linux's struct tcp_info (include/uapi/linux/tcp.h)."""
 _NO_RTT: Final = 0xFFFF_FFFF
@@ -135,6 +141,7 @@ class Link(asyncio.Protocol):
         last_heard: `time.monotonic()`, which is the event loop's time, in s, at which something last arrived.
         last_pinged: the time of the last ping.
         last_pong: number of the newest ping that was answered.
+        is_near: whether a ping has been answered within `NEAR_S`.
         deciding: the handshake waits for the answer of a third process.
         problem: what ended it; where the handshake was not over, the owner says so.
         closed: done when the connection is gone.
@@ -153,7 +160,9 @@ class Link(asyncio.Protocol):
         self.incarnation = 0
         self.channel = ""
         self.last_heard = self.last_pinged = 0.0
-        self._is_near = False
+        self.is_near = False
+        self._open_pings: deque[tuple[int, float]] = deque(maxlen=OPEN_PINGS)
+        self._samples_s: deque[float] = deque(maxlen=SAMPLES)
         self.last_pong = 0
         self.deciding = False
         self.problem: Exception | None = None
@@ -216,12 +225,9 @@ class Link(asyncio.Protocol):
         """The minimum observed round-trip time in seconds, or 0 if the system does not report it."""
         return 0.0 if self._transport is None else _round_trip_s(self._transport.get_extra_info("socket"))
 
-    def is_near(self) -> bool:
-        """Whether the peer is near. Calls send the pings that measure it, because TCP cannot see beyond a proxy."""
-        if not self._is_near and self.last_pong == self._pings:
-            self.ping()
-            self.flush()
-        return self._is_near
+    def measured_round_trip_s(self) -> float | None:
+        """The round trip of recent pings, or None before the first answer. Unlike TCP, they see beyond a proxy."""
+        return min(self._samples_s, default=None)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
@@ -314,9 +320,7 @@ class Link(asyncio.Protocol):
                     self.send([PONG, *frame[1:2]])
                 elif kind == PONG and self.was_admitted:
                     if len(frame) > 1 and type(frame[1]) is int:
-                        self.last_pong = frame[1]
-                        if self.last_pong == self._pings and self.last_heard < self.last_pinged + NEAR_S:
-                            self._is_near = True
+                        self._take_pong(frame[1])
                 else:
                     self._owner.frame_received(self, frame)
         except ProtocolError as error:
@@ -328,6 +332,14 @@ class Link(asyncio.Protocol):
             log.exception("internal error while reading from %s", self.peer_name)
             self.abort()
         return len(frames)
+
+    def _take_pong(self, number: int) -> None:
+        self.last_pong = number
+        while self._open_pings and self._open_pings[0][0] <= number:
+            ping, sent = self._open_pings.popleft()
+            if ping == number:
+                self._samples_s.append(self.last_heard - sent)
+                self.is_near |= self.last_heard < sent + NEAR_S
 
     def send(self, frame: list[Any]) -> None:
         """Send one frame, together with the others of this turn of the loop. Nothing happens on a closed link."""
@@ -367,6 +379,7 @@ class Link(asyncio.Protocol):
         """Ask for a sign of life; `last_pong` reaches the number returned once it has come."""
         self._pings += 1
         self.last_pinged = monotonic()
+        self._open_pings.append((self._pings, self.last_pinged))
         self.send([PING, self._pings])
         return self._pings
 

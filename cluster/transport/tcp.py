@@ -298,8 +298,20 @@ class TcpTransport:
         return min(map(Link.round_trip_s, self._hub_links()), default=0.0)
 
     def are_peers_near(self) -> bool:
-        """See :meth:`Link.is_near`. Sites do not count."""
-        return all([*map(Link.is_near, self._hub_links())])
+        """See `Link.is_near`. Sites do not count."""
+        return all(link.is_near for link in self._hub_links())
+
+    def measure_round_trips(self) -> dict[int, float]:
+        """Ping the peers, and return the measured round trips in ms. A site's link has only its keep-alive pings."""
+        measured = {}
+        for node_id, peer in self._peers.items():
+            if peer.up and (link := self._control_link(peer)) is not None:
+                if not peer.is_one_way:
+                    link.ping()
+                    link.flush()
+                if (round_trip_s := link.measured_round_trip_s()) is not None:
+                    measured[node_id] = 1000 * round_trip_s
+        return measured
 
     def _hub_links(self) -> list[Link]:
         return [*filter(None, (self._control_link(one) for one in self._peers.values() if one.up and not one.is_site))]
