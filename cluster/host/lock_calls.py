@@ -30,6 +30,17 @@ class LockCalls:
         """The watch over the advisory locks of the current runtime."""
         return self._listener.runtime.locks.advisory
 
+    @property
+    def round_trip_ms(self) -> float:
+        """The measured round trip to the leader."""
+        core = self._listener.runtime.replica.core
+        return core.round_trips.to_ms(core.leader)
+
+    @property
+    def applied(self) -> int:
+        """The log position that this node has applied."""
+        return self._listener.runtime.locks.applied()
+
     def acquire(self, requests: Sequence[LockRequest]) -> Call | int:
         """Return the outcome, or a call that will have it or an error. The caller must be shielded from cancellation."""
         call = Request(self._run_calls)

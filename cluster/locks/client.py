@@ -17,7 +17,7 @@ from typing import Final, NamedTuple, Protocol
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.channel import Message
 from exdbsql.cluster.locks.sequences import Drawn, Ticket
-from exdbsql.cluster.locks.table import GRANTED, LockInfo, LockRequest, Owner, Space, describe
+from exdbsql.cluster.locks.table import GRANTED, WAITING, LockInfo, LockRequest, Owner, Space, describe
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.replica.lock_epochs import NO_EPOCH, Epoch
 from exdbsql.cluster.state_machine import Origin
@@ -265,10 +265,16 @@ class LockClient:
     def receive(self, message: Message) -> None:
         """Handle the server's message. A malformed one raises TypeError or ValueError."""
         match message:
-            case (messages.OUTCOME, session, number, int(outcome), int(position)):
+            case (messages.OUTCOME, session, number, int(outcome), int(position), *keys):
                 owner = (self._node_id, session)
                 if owner in self._pending and self._pending[owner][0] == number:
-                    self._settle(self._pending.pop(owner)[1], outcome, position)
+                    first = self._pending[owner][1][0]
+                    if keys:
+                        first.keys = {*keys}
+                    if first.on_blocked is not None:
+                        first.on_blocked(outcome == WAITING)
+                    if outcome != WAITING:
+                        self._settle(self._pending.pop(owner)[1], outcome, position)
             case (messages.DRAWN, session, number, answer, int() | None as position):
                 owner = (self._node_id, session)
                 if owner in self._calls and self._calls[owner][0] == number:

@@ -18,7 +18,8 @@ RELEASE: Final = 4
 GUARDED: Final = 5
 """From the server: all guarded spaces and keys. It is also the server's first message."""
 OUTCOME: Final = 6
-"""From the server: a session number, a request number, the outcome and the commit index."""
+"""From the server: a session number, a request number, the outcome and the commit index. The granted keys follow if the
+request has `most`. If it has `on_blocked`, the outcome WAITING may precede the final one."""
 LOST: Final = 7
 """From the server: a reclaimed lock that another session may have held meanwhile, if the log does not say so."""
 ACQUIRE_ALL: Final = 8
@@ -42,11 +43,19 @@ COMMIT_IF_FREE: Final = 16
 """Lock requests, and a proposal that the leader appends only if none of them would wait. No lock is taken.
 Only nodes of release 0.2.0 send this message, or lock requests in a DRAW."""
 
+_BASIC_FIELDS: Final = 7
+
 
 def to_wire(request: LockRequest) -> Message:
-    """Encode a request without its node id."""
-    mode, keys = request.mode, request.order if len(request.order) == len(request.keys) else request.keys
-    return (request.owner[1], request.space, tuple(keys), mode, request.waits, request.for_session, request.lease_s)
+    """Encode a request without its node id. Only a server of feature level 5 knows the last three fields."""
+    mode, keys = (
+        request.mode,
+        request.order if request.most or len(request.order) == len(request.keys) else request.keys,
+    )
+    fields = (request.owner[1], request.space, tuple(keys), mode, request.waits, request.for_session, request.lease_s)
+    if request.most or request.on_blocked:
+        return (*fields, request.most, request.after, request.on_blocked is not None)
+    return fields
 
 
 def value_locks(owner: Owner, spaces: Iterable[Space], values: range) -> list[LockRequest]:
@@ -56,6 +65,13 @@ def value_locks(owner: Owner, spaces: Iterable[Space], values: range) -> list[Lo
 
 def from_wire(node_id: int, fields: Message) -> LockRequest:
     """Decode a request of a node. Malformed fields raise TypeError or ValueError."""
+    if len(fields) > _BASIC_FIELDS:
+        request, (most, after, is_timed) = from_wire(node_id, fields[:_BASIC_FIELDS]), fields[_BASIC_FIELDS:]
+        if most < 0 or (most and request.waits):
+            raise ValueError(f"invalid number of free keys {most!r}")
+        request.most, request.after = int(most), int(after)
+        request.on_blocked = bool if is_timed else None  # The server replaces the function.
+        return request
     session, space, keys, mode, waits, for_session, lease_s = fields
     if mode not in CONFLICTS:
         raise ValueError(f"unknown lock mode {mode!r}")

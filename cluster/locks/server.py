@@ -19,8 +19,9 @@ from typing import Final, Protocol
 
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.channel import Message
+from exdbsql.cluster.locks.released_keys import ReleasedKeys
 from exdbsql.cluster.locks.sequences import UNORDERED, Answer, Drawn, SequenceServer
-from exdbsql.cluster.locks.table import GRANTED, WAITING, LockRequest, LockTable, Owner, Space
+from exdbsql.cluster.locks.table import BUSY, GRANTED, WAITING, LockRequest, LockTable, Owner, Space
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.schema.isolation.lock_modes import ADVISORY, RELATIONS, UNREPORTED
 
@@ -90,6 +91,7 @@ class LockServer:
         self._log = log
         self.committing: dict[Owner, Origin] = {}
         self.requests: Counter[int] = Counter()
+        self._released_keys = ReleasedKeys(self.table)
         self._examined_at = 0
         self._released_at = 0
         """The last known position of a commit that a new holder must see."""
@@ -183,6 +185,7 @@ class LockServer:
     def tick(self) -> None:
         """Handle timeouts."""
         self.table.expire()
+        self._released_keys.expire()
         if self.sequences is not None:
             self.sequences.tick()
 
@@ -197,6 +200,8 @@ class LockServer:
             if status != "unknown":
                 del self.committing[owner]
             if status == "committed":  # an aborted transaction may run again under its locks
+                if self._released_keys.watched:
+                    self._released_keys.record(owner, applied)
                 self.table.release(owner)
         return True
 
@@ -280,15 +285,19 @@ class LockServer:
                 raise ValueError("unknown kind of message")
 
     def _acquire(self, number: int, requests: list[LockRequest]) -> None:
-        owner = requests[0].owner
+        first, owner = requests[0], requests[0].owner
         self.requests[owner[0]] += 1
         for request in requests:
             if request.space == RELATIONS:
                 self._contest(requests)
-        if (outcome := self.table.acquire(requests)) == WAITING:
-            self.table.notify_later(owner, partial(self._answer, *owner, number))
+            if first.on_blocked is not None:
+                request.on_blocked = lambda _: self._answer(first, number, WAITING)
+        if first.most and not self._released_keys.omit_from(first):
+            self._answer(first, number, BUSY)
+        elif (outcome := self.table.acquire(requests)) == WAITING:
+            self.table.notify_later(owner, partial(self._answer, first, number))
         else:
-            self._answer(*owner, number, outcome)
+            self._answer(first, number, outcome)
 
     def _commit_if_free(self, node_id: int, requests: list[LockRequest], proposal: Message) -> None:
         self.requests[node_id] += 1
@@ -317,9 +326,11 @@ class LockServer:
         """A follower can know of a commit before the leader does."""
         self._released_at = max(self._released_at, position)
 
-    def _answer(self, node_id: int, session: int, number: int, outcome: object) -> None:
+    def _answer(self, request: LockRequest, number: int, outcome: object) -> None:
+        node_id, session = request.owner
+        keys = request.keys if request.most and outcome == GRANTED else ()
         position = self._log.position_for(node_id, self._released_at) if outcome == GRANTED else 0
-        self._send(node_id, (messages.OUTCOME, session, number, outcome, position))
+        self._send(node_id, (messages.OUTCOME, session, number, outcome, position, *keys))
 
     def _stop_awaiting(self, node_id: int) -> None:
         was_waiting = bool(self._awaited)

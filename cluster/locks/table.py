@@ -12,6 +12,8 @@ A request for `ALL` delays every later one. It *passes* a holder of single keys 
 must still request each key that it uses. If it is for rows and must not wait, it passes all such holders. A passed
 holder does not wait for that lock when it strengthens its own.
 
+A request with `most` serves SKIP LOCKED. The table narrows it to its first free keys whenever it examines the request.
+
 An owner waits for one request at a time. A cycle is detected when a wait begins. The few cycles that form later, when
 a waiting request advances or a node reports its weak locks, are detected by `expire`.
 """
@@ -19,7 +21,7 @@ a waiting request advances or a node reports its weak locks, are detected by `ex
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
-from itertools import takewhile
+from itertools import islice, takewhile
 from typing import Any, Final, NamedTuple
 
 from exdbsql.cluster.locks.overlap import ALL, OverlappingKeys
@@ -89,6 +91,9 @@ class LockRequest:
         for_session: whether the lock outlasts the transaction.
         lease_s: the time after which the granted lock expires, or 0.
         notify: receives the outcome of a request that had to wait.
+        most: if not 0, `order` has candidates, and `keys` becomes the first so many free ones. It excludes `waits`.
+        after: with `most`, a log position or 0. The server also skips keys that commits have released after it.
+        on_blocked: receives True when the request waits for another session, and False if only its position is missing.
     """
 
     overtakes = is_overdue = False
@@ -97,6 +102,8 @@ class LockRequest:
     writers: set[Owner] | None = None
     passed: tuple[Owner, ...] = ()
     since = 0.0
+    most = after = 0
+    on_blocked: Callable[[bool], object] | None = None
     notify: Callable[[object], object]
 
     def __init__(
@@ -183,6 +190,8 @@ class LockTable:
         """
         for request in requests:
             self.guard(request)
+            if request.most:
+                self._narrow(request)
             if self._waiting or (request.space in self._held and self._holders(request)):
                 self._waiting.pop(request.owner, None)  # `_go_on` runs while the previous request is being granted.
                 request.blocker = self._blocker(request)
@@ -191,6 +200,17 @@ class LockTable:
             elif (outcome := self._enqueue(request, requests[requests.index(request) + 1 :])) != GRANTED:
                 return outcome
         return GRANTED
+
+    def _narrow(self, request: LockRequest) -> None:
+        """Choose the keys of a request with `most`. If none is free, it keeps all, and so is refused."""
+        owner, space, wanted = request.owner, request.space, {*request.order}
+        request.keys = wanted
+        held = [self._held[space][hold] for hold in self._holders(request) if hold[1] != UNREPORTED]
+        busy = set().union(*map(wanted.intersection, held))
+        free = (key for key in request.order if key not in busy)
+        if any(ALL in keys for keys in held):  # That lock may have passed this owner.
+            free = (key for key in free if not self._is_busy(LockRequest(owner, space, {key}, request.mode, False)))
+        request.keys = {*islice(free, request.most)} or wanted
 
     def _enqueue(self, request: LockRequest, rest: Sequence[LockRequest]) -> int:
         if self._is_busy(request):
@@ -369,6 +389,10 @@ class LockTable:
             for (owner, mode, for_session), keys in holds.items():
                 yield LockRequest(owner, space, keys, mode, False, for_session)
 
+    def held_by(self, owner: Owner) -> Iterator[tuple[Space, int, set[Hashable]]]:
+        """The space, mode and keys of each lock of an owner."""
+        return ((space, hold[1], self._held[space][hold]) for space, hold in self._owned.get(owner, ()))
+
     def listing(self) -> list[LockInfo]:
         """All held locks, then the awaited ones in arrival order."""
         return describe(self.held(), granted=True) + describe(self._waiting.values(), granted=False)
@@ -423,9 +447,12 @@ class LockTable:
         ahead, holders = self._ahead(request) if self._waiting else [], self._holders(request)
         if request.mode == AWAIT_WRITERS and all(hold[1] != UNREPORTED for hold in holders):
             request.writers = {hold[0] for hold in holders}
+        if request.on_blocked is not None and (ahead or any(hold[1] != UNREPORTED for hold in holders)):
+            on_blocked, request.on_blocked = request.on_blocked, None
+            on_blocked(True)
         if ALL in request.keys and request.mode & ROW_LOCKS:
             request.reserved = request.keys
-        elif (ahead or holders) and request.mode & ROW_LOCKS and len(request.keys) > 1:
+        elif (ahead or holders) and request.mode & ROW_LOCKS and len(request.keys) > 1 and request.waits:
             busy = [self._held[request.space][hold] for hold in holders] + [other.reserved for other in ahead]
             taken = set().union(*map(request.keys.intersection, busy))
             request.reserved = set(takewhile(lambda key: key not in taken, request.order)) if taken else ()
@@ -440,6 +467,7 @@ class LockTable:
         for request in [request for request in self._waiting.values() if request.blocker == owner]:
             if (
                 heir is not None
+                and request.waits
                 and heir.keys == request.keys
                 and heir.space == request.space
                 and request.mode & ROW_LOCKS & CONFLICTS[heir.mode]
@@ -455,6 +483,8 @@ class LockTable:
         """Grant a waiting request if nothing blocks it."""
         if self._waiting.get(request.owner) is not request:
             return
+        if request.most:
+            self._narrow(request)
         request.blocker = self._blocker(request)
         if request.blocker is None:
             self.grant(request)

@@ -77,6 +77,22 @@ class RowLocker(Protocol):
     def claim(self, transaction: "Transaction", store: StoredTable, keys: Sequence[Key], mode: int) -> bool:
         """Lock all the rows without waiting, or return False and lock none."""
 
+    def claim_first(
+        self, transaction: "Transaction", store: StoredTable, keys: Sequence[Key], mode: int, most: int, after: int = 0
+    ) -> list[bool]:
+        """Lock at most `most` of the first available rows, without waiting. Return which rows are now locked.
+
+        The result covers at least the first key, and may end early. A repeated key counts each time. Rows that were
+        locked after the log position `after` may count as unavailable.
+        """
+
+    def applied_since(self, position: int) -> int:
+        """The log position that this node has applied, or 0 unless the leader has granted a lock since `position`."""
+
+    @property
+    def round_trip_ms(self) -> float:
+        """The network time of a request for a cluster-wide lock."""
+
     def await_reservations(self, store: StoredTable, keys: Sequence[Key]) -> None:
         """Wait while an exchange or a pending commit is changing one of these node-local rows."""
 
@@ -99,13 +115,14 @@ class RowLocker(Protocol):
         """Require that the rows stay unchanged until the commit."""
 
 
-def is_written_by_others(
+def written_by_others(
     snapshots: SnapshotRegistry, transaction: "Transaction", store: StoredTable, keys: Sequence[Key]
-) -> bool:
-    """Whether another optimistic transaction on this node, which holds no locks, has changed one of the rows."""
+) -> set[Key]:
+    """The rows that other optimistic transactions on this node, which hold no locks, have changed."""
+    found: set[Key] = set()
     for other in list(snapshots.holders):
         overlay = getattr(other, "by_table", {}).get(store)
         is_optimistic = other is not transaction and not getattr(other, "takes_locks", False)
-        if overlay is not None and is_optimistic and not overlay.writes.keys().isdisjoint(keys):
-            return True
-    return False
+        if overlay is not None and is_optimistic:
+            found.update(filter(overlay.writes.__contains__, keys))
+    return found

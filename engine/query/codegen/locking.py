@@ -9,11 +9,13 @@ from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.recheck import recheck
 from exdbsql.engine.query.codegen.top_rows import top_rows
 from exdbsql.engine.query.ir.plan import (
+    CteScan,
     Cut,
     Derived,
     Limit,
     Plan,
     Project,
+    Recursive,
     RowLock,
     Scan,
     Sort,
@@ -23,7 +25,7 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
-from exdbsql.engine.query.runtime.row_locks import LockedTable, QueryLocks, best_first, recomputed
+from exdbsql.engine.query.runtime.row_locks import LockedTable, QueryLocks, SkippingLocks, best_first, recomputed
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler
@@ -47,12 +49,15 @@ class LockCompiler:
         module = self.module
         tables = [self._table(plan, one) for one in plan.locks]
         stop = frame.assign("stop", stop)
-        source = self._candidates(plan, tables, stop, frame)
+        kind = SkippingLocks if plan.locks[0].skips and _may_read_ahead(plan.child) else QueryLocks
+        locks = f"{module.bind(kind.__name__, kind)}(txn, {module.reader}, {module.bind('locked', tables)})"
+        if kind is SkippingLocks:
+            locks = frame.assign("locks", locks)
+        source = self._candidates(plan, tables, stop, f"{locks}.spare" if kind is SkippingLocks else "0", frame)
         if plan is module.pipelined.fetched:
             wanted = f"min(txn.statement_start.demand + ({offset} or 0), {stop} or {2**62}) - count"
         else:
             wanted = "1" if plan in module.pipelined else f"{stop} and {stop} - count"
-        locks = f"{module.bind('QueryLocks', QueryLocks)}(txn, {module.reader}, {module.bind('locked', tables)})"
         rows = f"islice({locks}.rows({source}, {len(output_columns(plan))}, lambda count: {wanted}), {offset}, {stop})"
         if plan in module.pipelined:
             return rows
@@ -63,7 +68,7 @@ class LockCompiler:
         leaves = tree_of(catalog, lock.table).leaves if self.module.is_partitioned(lock.table) else ()
         return LockedTable(lock, catalog.table(lock.table), self._path(plan, lock.rel), leaves)
 
-    def _candidates(self, plan: Limit, tables: list[LockedTable], stop: str, frame: Frame) -> str:
+    def _candidates(self, plan: Limit, tables: list[LockedTable], stop: str, spare: str, frame: Frame) -> str:
         """Source of the rows to lock. More than `stop` are read if some are skipped or fail their recheck."""
         module, child = self.module, plan.child
         if isinstance(child, Project):
@@ -75,7 +80,8 @@ class LockCompiler:
             return self.rows.iterators.iterator(child, frame)
         name, count, body = module.name("first"), module.name("count"), frame.child(list(frame.env))
         frame.define(name, [count], body, top_rows(self.rows, child, count, body))
-        return f"{module.bind('best_first', best_first)}({name}, {stop}, {module.bind('locked', tables)}[0])"
+        spare = "0" if child.presorted else spare  # That sort computes only the rows that it selects.
+        return f"{module.bind('best_first', best_first)}({name}, {stop}, {module.bind('locked', tables)}[0], {spare})"
 
     def _path(self, limit: Limit, rel: int) -> tuple[int, ...]:
         """Trace the nodes between a lock and the scan of a relation, and return `LockedTable.path`."""
@@ -109,6 +115,11 @@ class LockCompiler:
         traced = f"({outputs}({inputs}, {name}),)"
         frame.define(name, ["newer", inputs], body, f"{traced} if {test} else None")
         return traced
+
+
+def _may_read_ahead(plan: Plan) -> bool:
+    """Whether rows can be computed before their turn. An error in a common table would end it for its other readers."""
+    return gives_the_same(plan) and not any(isinstance(node, (CteScan, Recursive)) for node in walk(plan))
 
 
 def _relations(plan: Plan) -> list[Scan | Derived]:

@@ -11,7 +11,7 @@ computes it again.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from itertools import islice
+from itertools import compress, groupby, islice
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -27,6 +27,7 @@ from exdbsql.engine.txn.row_locks import changed_rows, follow_moves, lock_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ConflictError, OperationalError
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, SERIALIZABLE
 from exdbsql.schema.isolation.lock_modes import KEY_SHARE, ROW_STRENGTHS, SHARED
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.threads.preemption import give_way
@@ -35,6 +36,7 @@ from exdbsql.schema.types.value_size import memory_size
 Run = Callable[[Any, tuple[Any, ...]], Any]
 
 _SPARE_ROWS: Final = 16
+_SPARE_BYTES: Final = 4 * BATCH_BYTES
 _GROWTH: Final = 8
 _FIRST_ROWS: Final = 64
 _MOST_ROWS: Final = 512
@@ -60,14 +62,18 @@ class LockedTable(NamedTuple):
         key_of = self.store.key_of
         return row[-1] if key_of is None or self.leaves else key_of(row)
 
+    def leaf_number(self, row: Row) -> int:
+        """The number of the leaf behind a result row."""
+        for at in self.path:
+            row = row[-1][at]
+        number: int = row[-2]
+        return number
+
     def by_leaf(self, rows: list[Row]) -> Iterator[tuple["LockedTable", list[Row]]]:
         """Divide result rows among the leaves. These are in a fixed order, which avoids deadlocks."""
         groups: dict[int, list[Row]] = {}
         for row in rows:
-            scanned = row
-            for at in self.path:
-                scanned = scanned[-1][at]
-            groups.setdefault(scanned[-2], []).append(row)
+            groups.setdefault(self.leaf_number(row), []).append(row)
         for number in sorted(groups):
             yield self._replace(store=self.leaves[number].store, leaf=self.leaves[number]), groups[number]
 
@@ -85,12 +91,14 @@ def recomputed(row: Row, newer: Mapping[int, Row]) -> Row | None:
     return result
 
 
-def best_first(first: Callable[[int | None], list[Row]], count: int | None, table: LockedTable) -> Iterator[Row]:
+def best_first(
+    first: Callable[[int | None], list[Row]], count: int | None, table: LockedTable, spare: int = 0
+) -> Iterator[Row]:
     """All rows of a sort, for a reader that probably stops near `count`. `first` selects a number of first rows.
 
     A larger selection may order ties differently, so the traces identify the rows that were already returned.
     """
-    size = None if count is None else count + _SPARE_ROWS
+    size = None if count is None else count + max(spare, _SPARE_ROWS)
     rows = returned = first(size)
     yield from rows
     while size is not None and len(rows) == size:
@@ -111,6 +119,8 @@ class QueryLocks:
 
     _is_large = False
     """Whether the commit relies on the locks of further rows alone, and keeps no copies to compare."""
+    _since: int | None = None
+    """For SKIP LOCKED, the locker's position after the last batch that had all the wanted rows."""
 
     def __init__(self, txn: Transaction, reader: Transaction, tables: Sequence[LockedTable]) -> None:
         self._txn, self._reader, self._tables, self._snapshot = txn, reader, tables, reader.snapshot
@@ -121,7 +131,7 @@ class QueryLocks:
         `wanted` takes the number of rows so far, and returns how many more are certain to be read, or None for all.
         """
         rest, count, most = iter(source), 0, _FIRST_ROWS
-        while batch := list(islice(rest, most if (more := wanted(count)) is None or more > most else more)):
+        while batch := self._next_rows(rest, size := most if (more := wanted(count)) is None or more > most else more):
             if len(batch) == most:
                 sample = batch[::_SAMPLE_STEP]
                 most = min(_MOST_ROWS, 1 + BATCH_BYTES * len(sample) // memory_size(sample))
@@ -130,7 +140,12 @@ class QueryLocks:
             if self._txn.given_values.locker is not None:
                 batch = self._locked(batch)
             count += len(batch)
+            if len(batch) == size:
+                self._since = None
             yield from [row[:width] for row in batch]
+
+    def _next_rows(self, rest: Iterator[Row], count: int) -> list[Row]:
+        return list(islice(rest, count))
 
     def _locked(self, rows: list[Row]) -> list[Row]:
         """Lock the rows of all tables before the recheck, because one commit may have changed both sides of a join."""
@@ -150,8 +165,7 @@ class QueryLocks:
     def _locked_in(self, table: LockedTable, rows: list[Row], newer: dict[int, dict[int, Row]]) -> list[Row]:
         """The result rows whose row in one store is now locked. See `_surviving` for `newer`."""
         txn, store, mode = self._txn, table.store, ROW_STRENGTHS[table.clause.strength]
-        if txn.takes_locks and self._reader is not txn and store in txn.by_table:
-            rows = [row for row in rows if not self._is_own_change(store, table.key(row))]
+        rows = self._without_own_changes(table, rows)
         if table.clause.option and rows:
             rows = self._claimed(rows, table, mode)
         keys = list(map(table.key, rows))
@@ -165,6 +179,11 @@ class QueryLocks:
             txn.locker.selected.append((store, keys, mode, self._snapshot))
         return rows
 
+    def _without_own_changes(self, table: LockedTable, rows: list[Row]) -> list[Row]:
+        if self._txn.takes_locks and self._reader is not self._txn and table.store in self._txn.by_table:
+            return [row for row in rows if not self._is_own_change(table.store, table.key(row))]
+        return rows
+
     def _is_own_change(self, store: StoredTable, key: Key) -> bool:
         """Whether this transaction has changed a row since the query began. PostgreSQL then omits the row."""
         writes = self._txn.by_table[store].writes
@@ -176,18 +195,108 @@ class QueryLocks:
     def _claimed(self, rows: list[Row], table: LockedTable, mode: int) -> list[Row]:
         """The rows that can be locked without a wait."""
         txn, store, keys = self._txn, table.store, list(map(table.key, rows))
-        if txn.locker.claim(txn, store, keys, mode):
-            moved = moved_keys(store, keys, self._snapshot).values() if store.moves else ()
-            if not moved or txn.locker.claim(txn, store, [key for key in moved if key is not None], mode):
+        if table.clause.skips and len(rows) > 1:
+            verdicts: list[bool] = []
+            while rest := keys[len(verdicts) :]:
+                verdicts += txn.locker.claim_first(txn, store, rest, mode, len(rest))
+            rows = list(compress(rows, verdicts))
+            return [row for row in rows if self._claims_moved(store, [table.key(row)], mode)] if store.moves else rows
+        if txn.locker.claim(txn, store, keys, mode) and (not store.moves or self._claims_moved(store, keys, mode)):
+            return rows
+        if table.clause.skips:
+            return []
+        raise OperationalError(
+            f'could not obtain lock on row in relation "{table.store.name}"',
+            sqlstate=sqlstate.LOCK_NOT_AVAILABLE,
+            hint="another transaction has changed it or selected it FOR UPDATE; SKIP LOCKED skips such rows",
+        )
+
+    def _claims_moved(self, store: StoredTable, keys: list[Key], mode: int) -> bool:
+        moved = [key for key in moved_keys(store, keys, self._snapshot).values() if key is not None]
+        return not moved or self._txn.locker.claim(self._txn, store, moved, mode)
+
+
+class SkippingLocks(QueryLocks):
+    """One run of a clause whose first table has SKIP LOCKED, over rows that can be computed early without an effect.
+
+    It offers more rows than it needs, and the lock table chooses the first free ones. The number of spare rows grows
+    after each request that has not sufficed.
+
+    Attributes:
+        spare: the spare rows of the first request. One row costs far less than a millisecond of the network.
+    """
+
+    def __init__(self, txn: Transaction, reader: Transaction, tables: Sequence[LockedTable]) -> None:
+        super().__init__(txn, reader, tables)
+        locker = txn.given_values.locker
+        self._reads_ahead = locker is not None and txn.isolation != SERIALIZABLE  # More reads could cause 40001.
+        self.spare = self._spare = int(txn.locker.round_trip_ms) if self._reads_ahead else 0
+        self._ahead: list[Row] = []
+        self._error: Exception | None = None
+
+    def _next_rows(self, rest: Iterator[Row], count: int) -> list[Row]:
+        if not self._reads_ahead:
+            return list(islice(rest, count))
+        if self._since is None:
+            self._since, self._spare = self._txn.locker.position, self.spare
+            if not (self._spare or self._ahead or self._error):
+                self._spare = _SPARE_ROWS
+                return list(islice(rest, count))
+        while offered := self._read_ahead(rest, count + self._spare):
+            self._spare = min(self._spare * _GROWTH + _SPARE_ROWS, _SPARE_BYTES // memory_size(offered[0]))
+            if rows := self._first_available(offered, count):
                 return rows
-        if not table.clause.skips:
-            raise OperationalError(
-                f'could not obtain lock on row in relation "{table.store.name}"',
-                sqlstate=sqlstate.LOCK_NOT_AVAILABLE,
-                hint="another transaction has changed it or selected it FOR UPDATE; SKIP LOCKED skips such rows",
-            )
-        half = len(rows) // 2
-        return self._claimed(rows[:half], table, mode) + self._claimed(rows[half:], table, mode) if half else []
+        return []
+
+    def _read_ahead(self, rest: Iterator[Row], count: int) -> list[Row]:
+        """The next rows, which stay in `_ahead`. An error is raised only when the query reaches its row."""
+        ahead = self._ahead
+        try:
+            for row in islice(rest, 0 if self._error else max(0, count - len(ahead))):
+                ahead.append(row)
+        except OperationalError:  # It concerns the statement, as a cancellation does.
+            raise
+        except Exception as error:  # noqa: BLE001
+            self._error = error
+        if self._error is not None and not ahead:
+            raise self._error
+        return ahead[:count]
+
+    def _first_available(self, offered: list[Row], count: int) -> list[Row]:
+        """Lock at most `count` rows in the first table with one request, and remove the examined rows from `_ahead`."""
+        txn, table = self._txn, self._tables[0]
+        if table.leaves:
+            offered = list(next(groupby(offered, table.leaf_number))[1])
+            table = next(table.by_leaf(offered[:1]))[0]
+        mode, after = ROW_STRENGTHS[table.clause.strength], txn.locker.applied_since(self._since or 0)
+        rows = self._without_own_changes(table, offered)
+        if after and txn.takes_locks and txn.isolation == READ_COMMITTED:
+            rows = self._without_obsolete(table, rows, mode)
+        verdicts = txn.locker.claim_first(txn, table.store, list(map(table.key, rows)), mode, count, after)
+        self._ahead[: len(offered)] = rows[len(verdicts) :]
+        return list(compress(rows, verdicts))
+
+    def _without_obsolete(self, table: LockedTable, rows: list[Row], mode: int) -> list[Row]:
+        """Omit the rows that would fail their recheck, such as the jobs that others have finished since the snapshot."""
+        changed = changed_rows(self._txn, table.store, list(map(table.key, rows)), mode, self._snapshot)
+        if not changed or table.store.moves or self._snapshot < self._txn._database.state_replaced_at:
+            return rows
+
+        def may_qualify(row: Row) -> bool:
+            if (key := table.key(row)) not in changed:
+                return True
+            if (version := changed[key]) is None:
+                return False
+            try:  # The row of another locked table may have changed too.
+                return len(self._tables) > 1 or bool(
+                    recomputed(row, {table.clause.rel: table.as_scanned(key, version)})
+                )
+            except OperationalError:
+                raise
+            except Exception:  # noqa: BLE001  # The recheck raises it again if the query reaches the row.
+                return True
+
+        return list(filter(may_qualify, rows))
 
 
 def _surviving(

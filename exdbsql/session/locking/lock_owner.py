@@ -1,7 +1,7 @@
 """Acquires and releases a session's locks on any kind of resource.
 
 A wait suspends the thread or fiber. It ends with `lock_timeout`, `statement_timeout`, a cancellation, a deadlock or the
-end of the session.
+end of the session. For a cluster-wide lock, `lock_timeout` starts when the leader reports a wait for another session.
 
 Weak table locks stay on the node (:mod:`exdbsql.cluster.locks.weak`). All others are requests to a lock table (`Locks`).
 
@@ -41,6 +41,9 @@ POLL_S: Final = 0.05
 MIXED_WAIT_S: Final = 10.0
 """The longest wait for a node-local lock while holding a cluster-wide one. Neither lock table sees such a deadlock."""
 
+SILENT_NODE_S: Final = 1.0
+"""After this time, any wait for a strong table lock counts towards `lock_timeout`, because statements queue behind it."""
+
 _FENCED: Final = EXPLICIT & ~ACCESS_SHARE_LOCK
 """The modes whose loss prevents a commit."""
 
@@ -49,6 +52,18 @@ _NO_LOCK: Final = ("none",)
 
 Grant = tuple[bool, Space, int, tuple[Hashable, ...]]
 """Whether a granted lock is the leader's, and its space, mode and keys. The garbage collector ignores such tuples."""
+
+
+class _LockTimer:
+    """The `lock_timeout` of a request to the leader. The event loop starts and stops it."""
+
+    def __init__(self, timeout_s: float, requests: Sequence[LockRequest]) -> None:
+        self._timeout_s = timeout_s
+        self.ends = monotonic() + SILENT_NODE_S + timeout_s if any(one.is_strong for one in requests) else inf
+        requests[0].on_blocked = self._note
+
+    def _note(self, is_blocked: bool) -> None:
+        self.ends = min(self.ends, monotonic() + self._timeout_s) if is_blocked else inf
 
 
 class LockOwner:
@@ -250,7 +265,8 @@ class LockOwner:
         for request in requests:
             space, mode = request.space, request.mode
             if mode != PROBE:
-                self._granted.append((locks is not self._local, space, mode, tuple(request.order)))
+                keys = tuple(request.keys if request.most else request.order)
+                self._granted.append((locks is not self._local, space, mode, keys))
                 held = self._held.setdefault(space, {})
                 if mode in held:
                     add_keys(held[mode], request.keys)
@@ -295,13 +311,16 @@ class LockOwner:
 
     def _request(self, locks: Locks, requests: Sequence[LockRequest]) -> bool:
         outcome: object = None
+        timer = None
         try:
             if locks is self._local:
                 outcome = locks.acquire(requests)
-            else:  # The call may run the node's replica.
-                outcome = self._running.shielded(locks.acquire, requests)
+            else:
+                if self.lock_timeout_s < inf and _is_timed(requests[0]) and self._engine.has_level_5():
+                    timer = _LockTimer(self.lock_timeout_s, requests)
+                outcome = self._running.shielded(locks.acquire, requests)  # The call may run the node's replica.
             if isinstance(outcome, Call):
-                outcome = self._wait(locks, requests, outcome)
+                outcome = self._wait(locks, requests, outcome, timer)
         finally:
             self.awaited = None
             if outcome != GRANTED and (outcome != BUSY or len(requests) > 1 or requests[0].is_strong):
@@ -315,17 +334,22 @@ class LockOwner:
             raise _deadlock("The transaction waits for a lock whose holder waits for this transaction.")
         return False
 
-    def _wait(self, locks: Locks, requests: Sequence[LockRequest], call: Call) -> object:
+    def _wait(
+        self, locks: Locks, requests: Sequence[LockRequest], call: Call, timer: _LockTimer | None = None
+    ) -> object:
         began, request = monotonic(), requests[0]
         self.awaited = None if request.space == _NO_LOCK else (requests, time())
         self.on_wait()
-        ends = began + self.lock_timeout_s if request.waits and request.mode & EXPLICIT else inf
+        timeout_s = self.lock_timeout_s if _is_timed(request) else inf
         is_mixed = locks is self.manager.local and len(self._used) > 1
 
+        def remaining_s() -> float:
+            return (began + timeout_s if timer is None else timer.ends) - monotonic()
+
         def poll() -> None:
-            while not call.wait(max(0.0, min(POLL_S, ends - monotonic()))):
+            while not call.wait(max(0.0, min(POLL_S, timeout_s, remaining_s()))):
                 self.check_cancelled()
-                if monotonic() >= ends:
+                if remaining_s() <= 0:
                     raise lock_timeout()
                 if is_mixed and monotonic() >= began + MIXED_WAIT_S:
                     self.counters.deadlocks += 1
@@ -416,6 +440,10 @@ class LockOwner:
         self.manager.note_mode(self.owner, waits=False)
         for locks in self._used_for_session:
             locks.release(self.owner, session_ends=True)
+
+
+def _is_timed(request: LockRequest) -> bool:
+    return request.waits and request.mode & EXPLICIT != 0
 
 
 def _relation_of(weak_request: LockRequest) -> int:

@@ -143,10 +143,12 @@ class SessionLocks(StatementLocks):
             self.losses = None
             return
         if losses.earns_priority:
+            # A lease runs on the leader, also while the later locks, the read barrier and the commit travel.
+            lease_s = losses.lease_s + (len(losses.rows) + 1) * self.round_trip_ms / 1000
             with suppress(ClusterError):
                 for store in sorted(losses.rows, key=rows_of):
                     keys, wide = losses.rows[store], store.kind is REPLICATED
-                    self.acquire(rows_of(store), keys, PRIORITY, cluster_wide=wide, lease_s=losses.lease_s)
+                    self.acquire(rows_of(store), keys, PRIORITY, cluster_wide=wide, lease_s=lease_s)
         losses.begin_attempt()
 
     def lock_deferred(self, transaction: Transaction) -> None:

@@ -38,8 +38,8 @@ class RecentClaims:
             while versions and (floor is None or len(versions) > MOST_ROWS or next(iter(versions.values())) <= floor):
                 _, self._forgotten_at = versions.popitem(last=False)
 
-    def any_after(self, snapshot: int, store: StoredTable, keys: Iterable[Key]) -> bool:
-        """Whether a commit that the snapshot lacks had claimed one of the rows. Raises ConflictError if unknown."""
+    def after(self, snapshot: int, store: StoredTable, keys: Iterable[Key]) -> list[Key]:
+        """The rows that were claimed by a commit that the snapshot lacks. Raises ConflictError if unknown."""
         with self._lock:
             if snapshot < self._forgotten_at:
                 raise ConflictError(
@@ -47,4 +47,4 @@ class RecentClaims:
                     hint="Run the transaction again, or use SET row_locks = wait.",
                     table=store.name,
                 )
-            return any(self._versions.get((store.definition.id, key), 0) > snapshot for key in keys)
+            return [key for key in keys if self._versions.get((store.definition.id, key), 0) > snapshot]

@@ -12,9 +12,11 @@ A transaction with too many locks *escalates*: it locks all keys of a space. It 
 them at once, because the lock on all keys may have passed their holders (:mod:`exdbsql.cluster.locks.table`).
 """
 
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import lru_cache, partial
-from itertools import filterfalse
+from itertools import filterfalse, takewhile
+from math import ceil
 from time import monotonic
 from typing import Any, Final
 
@@ -28,7 +30,7 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.large.backlog import most_keys
 from exdbsql.engine.txn.lock_needs import rows_of
-from exdbsql.engine.txn.row_locker import NEW_KEY, Need, Space, is_written_by_others
+from exdbsql.engine.txn.row_locker import NEW_KEY, Need, Space, written_by_others
 from exdbsql.engine.txn.row_locks import KEYS_PER_REQUEST, changed_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.isolation import lock_modes as modes
@@ -249,27 +251,90 @@ class StatementLocks(LockOwner):
         """Lock all the rows without waiting, or return False and lock none. An optimistic session refuses changed rows."""
         if not transaction.is_shared(store):
             return True
-        space, mode = rows_of(store), mode if self.waits else SHARED if mode & (SHARED | KEY_SHARE) else CLAIM
+        space, mode = rows_of(store), self._claim_mode(mode)
         keys = [key for key in keys if key not in self._held_keys(space, mode)]
-        if not keys or transaction.former is not None:  # A replay must select the same rows.
+        if not keys or self._unavailable(transaction, store, keys, mode):
             return not keys
-        if is_written_by_others(self._engine.snapshots, transaction, store, keys) or self._reserved(store, keys):
-            return False
-        if not self.waits and self._has_changed(transaction, store, keys, mode):
-            return False
         position, escalates = self.position, self.waits and self._engine.has_level_4()
         if not self.lock([(space, keys, mode)], waits=False, escalates=escalates, is_claim=True):
             return False
-        if not self.waits and self._has_changed(transaction, store, keys, mode):  # The last holder has just committed.
+        if not self.waits and self._changed(transaction, store, keys, mode):  # The last holder has just committed.
             self.unlock_from(position)
             return False
         return True
 
-    def _has_changed(self, transaction: Transaction, store: StoredTable, keys: Sequence[Key], mode: int) -> bool:
+    def claim_first(
+        self, transaction: Transaction, store: StoredTable, keys: Sequence[Key], mode: int, most: int, after: int = 0
+    ) -> list[bool]:
+        """See :meth:`RowLocker.claim_first`."""
+        if not transaction.is_shared(store):
+            return [True] * min(most, len(keys))
+        self.settle()
+        missing = {*self._missing(store, rows_of(store), keys, self._claim_mode(mode))}
+        own = [at for at, key in enumerate(keys) if key not in missing]
+        keys = keys[: own[most - 1] + 1] if len(own) >= most else keys
+        offered = [key for key in keys if key in missing]
+        refused = self._unavailable(transaction, store, offered, self._claim_mode(mode)) if offered else set()
+        wanted = Counter(filterfalse(refused.__contains__, offered))
+        # Whichever keys are free, fewer than `most` available rows precede the last granted one.
+        count = ceil(max(1, most - len(own)) / max(wanted.values(), default=1))
+        decided = self._claim_free(transaction, store, list(wanted), mode, count, after) if wanted else {}
+        verdicts = []
+        for key in takewhile(lambda key: key in decided or key not in wanted, keys):
+            verdicts.append(decided.get(key, key not in refused))
+            if not (most := most - verdicts[-1]):
+                break
+        return verdicts
+
+    def _claim_free(
+        self, transaction: Transaction, store: StoredTable, keys: list[Key], mode: int, most: int, after: int
+    ) -> dict[Key, bool]:
+        """Lock the first `most` free keys. Return whether each key is locked, up to the last one that was examined."""
+        cluster, position = self.manager.cluster if store.kind is REPLICATED else None, self.position
+        if not ((cluster is None or self._engine.has_level_5()) and self.count_keys(min(most, len(keys)))):
+            return self._claim_by_halves(transaction, store, keys[:most], mode)
+        request = LockRequest(self.owner, rows_of(store), keys, self._claim_mode(mode), False)
+        request.most, request.after = most, after
+        granted = request.keys if self._acquire(cluster or self._local, [request]) else set()
+        if len(granted) == most:
+            keys = keys[: max(at for at, key in enumerate(keys) if key in granted) + 1]
+        if not self.waits and (changed := self._changed(transaction, store, list(granted), request.mode)):
+            self._unlock_some(position, lambda space, mode, key: key in changed)  # Their holders have just committed.
+            granted = granted - changed
+        return {key: key in granted for key in keys}
+
+    def _claim_by_halves(self, txn: Transaction, store: StoredTable, keys: list[Key], mode: int) -> dict[Key, bool]:
+        """Like `_claim_free` for all the keys, below feature level 5 and for a transaction that may escalate."""
+        if (is_locked := self.claim(txn, store, keys, mode)) or not (half := len(keys) // 2):
+            return dict.fromkeys(keys, is_locked)
+        first = self._claim_by_halves(txn, store, keys[:half], mode)
+        return first | self._claim_by_halves(txn, store, keys[half:], mode)
+
+    def _claim_mode(self, mode: int) -> int:
+        return mode if self.waits else SHARED if mode & (SHARED | KEY_SHARE) else CLAIM
+
+    def _unavailable(self, transaction: Transaction, store: StoredTable, keys: Sequence[Key], mode: int) -> set[Key]:
+        """The rows that this node refuses to a claim without a request."""
+        if transaction.former is not None:  # A replay must select the same rows.
+            return {*keys}
+        found = written_by_others(self._engine.snapshots, transaction, store, keys).union(self._reserved(store, keys))
+        return found if self.waits else found | self._changed(transaction, store, keys, mode)
+
+    def _changed(self, transaction: Transaction, store: StoredTable, keys: Sequence[Key], mode: int) -> set[Key]:
         snapshot, claims = transaction.snapshot, self.manager.recent_claims
-        if store.kind is TableKind.DISTRIBUTED and claims.any_after(snapshot, store, keys):
-            return True
-        return store.dropped or bool(changed_rows(transaction, store, keys, mode, snapshot))
+        claimed = claims.after(snapshot, store, keys) if store.kind is TableKind.DISTRIBUTED else ()
+        return {*keys} if store.dropped else {*claimed, *changed_rows(transaction, store, keys, mode, snapshot)}
+
+    def applied_since(self, position: int) -> int:
+        """See :meth:`RowLocker.applied_since`."""
+        cluster = self.manager.cluster
+        return cluster.applied if cluster is not None and any(one[0] for one in self._granted[position:]) else 0
+
+    @property
+    def round_trip_ms(self) -> float:
+        """The network time of a request for a cluster-wide lock."""
+        cluster = self.manager.cluster
+        return 0.0 if cluster is None else cluster.round_trip_ms
 
     def _reserved(self, store: StoredTable, keys: Sequence[Key]) -> list[Key]:
         """The keys that an exchange or a pending commit is changing."""
