@@ -121,7 +121,7 @@ class MixedCluster(LocalCluster):
             for other in sorted(range(3), key=lambda other: (other != node, other in leaders)):
                 con.execute(f"ALTER CLUSTER NODE {other} RANK {int(other == node)}")
             former = next((row[0] for row in con.execute("SHOW NODES") if "leader" in row), node)
-            if former != node:
+            if former != node and former not in self.upgraded:  # a released leader of rank 0 does not hand over
                 assert self.terminate(former) == 0
                 self.start(former)
                 self.wait_ready(former)

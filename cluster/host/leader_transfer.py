@@ -136,10 +136,12 @@ class ContentionTransfer:
 
     Attributes:
         contention: what this node knows of its own, and of the others'.
+        delayed_until: until this time, the node must not seek the leadership, because it would hand it over again.
     """
 
     def __init__(self, runtime: "Runtime") -> None:
         self.contention = GilContention()
+        self.delayed_until = 0.0
         self._runtime = runtime
         self._submitted = 0
 
@@ -152,6 +154,8 @@ class ContentionTransfer:
         for node_id in runtime.connected():
             runtime.send_control(node_id, [GIL_CONTENTION, self.contention.percent])
         status, is_served = runtime.status, runtime.ready_loop.strand.fibers is not None
+        if not is_served and self.contention.percent >= LATE:
+            self.delayed_until = now + FRESH_S
         if is_served or status.role != "leader" or not status.ready or has_long_work(runtime):
             return
         others = set(filter(runtime.replica.core.health.judge.is_fit, status.present - {runtime.node_id}))

@@ -1,10 +1,11 @@
-"""Validates an operator's request to remove a member or change its rank. Runs in the listener thread.
+"""Validates an operator's request to remove a member, change its rank or make it the leader. Runs in the listener thread.
 
 A joint membership change (R7, cluster/core/membership.py) waits if it lacks a quorum. This module instead rejects a
 change that cannot complete now, with an error that gives the cause and the remedy.
 """
 
 from exdbsql.cluster.core.configuration import Configuration, Member
+from exdbsql.cluster.core.health_states import HEALTHY
 from exdbsql.cluster.core.phases import NORMAL
 from exdbsql.cluster.parameters import MAX_RANK
 from exdbsql.cluster.replica.replica import Replica
@@ -57,6 +58,25 @@ def change_rank(replica: Replica, node_id: int, rank: int) -> None:
     replica.change_member(changed)
 
 
+def check_may_lead(replica: Replica, node_id: int, *, at_once: bool) -> None:
+    """Raise an error unless a node is a voter and, with `at_once`, is connected and healthy.
+
+    Raises:
+        ClusterError: no such member (42704); it cannot lead (55000).
+        NoQuorumError: there is no quorum or no leader.
+    """
+    core, member = replica.core, _member(replica, node_id, "a change of the leader")
+    if node_id in core.sites.ids | core.sites.confined or (node_id == core.id and replica.config.hub_only):
+        raise ClusterError(f"node {node_id} cannot lead: it is a site")
+    if not member.rank:
+        hint = f"ALTER CLUSTER NODE {node_id} RANK 1 makes it a voter."
+        raise ClusterError(f"node {node_id} cannot lead: its rank is 0", hint=hint)
+    if at_once and node_id != core.id and node_id not in core.present:
+        raise ClusterError(f"node {node_id} cannot lead: it is offline, or this node cannot reach it", retryable=True)
+    if at_once and (state := core.health.state_of(node_id)) != HEALTHY:
+        raise ClusterError(f"node {node_id} cannot lead: it is {state}", retryable=True)
+
+
 def give_up(replica: Replica, node_id: int, waited_s: float) -> ClusterError:
     """Withdraw an undecided change of a member, and return the error that reports it."""
     replica.withdraw_change(node_id)
@@ -84,11 +104,11 @@ def has_rank(replica: Replica, node_id: int, rank: int) -> bool:
     return member is not None and member.rank == rank and not replica.core.is_changing
 
 
-def _member(replica: Replica, node_id: int) -> Member:
+def _member(replica: Replica, node_id: int, what: str = "a membership change") -> Member:
     core = replica.core
     if core.phase != NORMAL or core.leader is None or not replica.has_quorum():
         waits_for = replica.status().waiting_for or "a leader"
-        raise NoQuorumError(f"a membership change requires a quorum; this node waits for {waits_for}")
+        raise NoQuorumError(f"{what} requires a quorum; this node waits for {waits_for}")
     member = next((m for m in core.configuration.members if m.node_id == node_id), None)
     if member is None:
         members = ", ".join(str(m.node_id) for m in core.configuration.members)

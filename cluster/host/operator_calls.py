@@ -1,23 +1,30 @@
-"""Thread-safe entry points for operator commands: forced recovery, member removal and rank changes."""
+"""Thread-safe entry points for operator commands: forced recovery, and changes of the members or the leader."""
 
 import logging
 import math
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Final, cast
 
+from exdbsql.cluster.features import LEVEL_5_FORMS
 from exdbsql.cluster.host import membership_changes
 from exdbsql.cluster.host.listener import Listener
 from exdbsql.cluster.parameters import MAX_NODE_ID, check_int
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.threads.request_queue import Request
+from exdbsql.cluster.threads.waits import CHECK_S, Wait
 from exdbsql.cluster.transport.tls import verifies_peers
-from exdbsql.schema.errors import ClusterError, Error
+from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, NoQuorumError, NotSupportedError
 
 log = logging.getLogger("exdbsql.cluster")
 
 LISTENER_S: Final = 5.0
 """For so much longer than for the decision itself, in s, is waited for the listener's word about it: a callback may hold it up."""
+
+TRANSFER_S: Final = 10.0
+REPEAT_S: Final = 1.0
+"""A request to transfer the leadership is repeated at this interval, for at most `TRANSFER_S`."""
 
 
 class OperatorCalls:
@@ -110,6 +117,82 @@ class OperatorCalls:
             lambda r: membership_changes.has_rank(r, node_id, rank),
             timeout,
         )
+
+    def transfer_leadership(self, node_id: int, wait: Wait) -> None:
+        """Make a voter the leader, and wait until this node follows it. A cancellation does not stop an election.
+
+        Raises:
+            ClusterError: the node cannot lead, or does not lead after `TRANSFER_S`.
+            NoQuorumError: there is no quorum or no leader.
+            NotSupportedError: the leader runs an older version.
+        """
+        runtime, deadline = self._listener.runtime, time.monotonic() + TRANSFER_S
+
+        def check(replica: Replica) -> None:
+            membership_changes.check_may_lead(replica, node_id, at_once=True)
+            leader = replica.core.leader
+            if leader is not None and leader != node_id and runtime.levels.lacking(LEVEL_5_FORMS, [leader]):
+                raise NotSupportedError(
+                    f"cannot transfer the leadership: the leader, node {leader}, runs an older version",
+                    hint=f"Upgrade node {leader}. It hands over when it stops.",
+                )
+
+        def leads() -> bool:
+            return runtime.status.leader == node_id and runtime.status.ready
+
+        self._run("transfer_leadership()", check, wait)
+        repeat_at = 0.0
+        while (now := time.monotonic()) < deadline:
+            if now >= repeat_at:
+                repeat_at = now + REPEAT_S
+                self._run("transfer_leadership()", lambda _: runtime.placement.announce(node_id), wait)
+            if self._listener.wait_until(leads, CHECK_S) and leads():
+                return
+            self._listener.refuse_when_over()
+            wait.check()
+        raise ClusterError(
+            f"node {node_id} did not become the leader within {TRANSFER_S:g} s",
+            hint="The node may lag, have a slower disk than the others, or be unable to reach a quorum.",
+            retryable=True,
+        )
+
+    def check_voters(self, node_ids: Sequence[int], wait: Wait) -> None:
+        """Raise ClusterError unless all these nodes are voters."""
+        for node_id in node_ids:
+            self._run(
+                "prefer_leaders()", partial(membership_changes.check_may_lead, node_id=node_id, at_once=False), wait
+            )
+
+    def prefer_leaders(self, node_ids: Sequence[int], wait: Wait) -> None:
+        """Replace the preferred leaders, and wait until that is committed. Feature level 5 must be active."""
+
+        def propose(request: Request) -> None:
+            runtime = self._listener.runtime
+            runtime.placement.announce(None)
+            runtime.ask(partial(runtime.replica.submit_preferred_leaders, node_ids), request.settle)
+
+        result = self._listener.call("prefer_leaders()", propose, check=wait.check)
+        if isinstance(result, CommitOutcomeUnknownError):
+            raise NoQuorumError("the preference may not be stored: the quorum was lost, or the node stopped")
+        if isinstance(result, Error):
+            raise result
+
+    def preferred_leaders(self) -> tuple[int, ...]:
+        """The stored preference, the best node first."""
+        return self._listener.runtime.replica.preferred_leaders
+
+    def _run(self, call: str, action: Callable[[Replica], None], wait: Wait) -> None:
+        """Run an action in the listener, and raise its error."""
+
+        def run(request: Request) -> None:
+            try:
+                action(self._listener.runtime.replica)
+            except Error as error:
+                request.settle(error)
+            request.settle(None)
+
+        if isinstance(result := self._listener.call(call, run, check=wait.check), Error):
+            raise result
 
     def _change_member(
         self,

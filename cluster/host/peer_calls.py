@@ -28,9 +28,15 @@ class PeerService(Protocol):
 
 
 class PeerCalls:
-    """The pending requests of one incarnation. Only the listener thread uses it."""
+    """The pending requests of one incarnation. Only the listener thread uses it.
+
+    Attributes:
+        handlers: the requests that the node itself answers, by their first argument. A handler gets the others.
+        service: answers all other requests.
+    """
 
     def __init__(self, send_control: Send, send_bulk: Send) -> None:
+        self.handlers: dict[str, Callable[[list[Any]], None]] = {}
         self.service: PeerService | None = None
         self._send_control = send_control
         self._send_bulk = send_bulk
@@ -48,6 +54,9 @@ class PeerCalls:
         """Handle a request or a reply. Raises ProtocolError if it is malformed."""
         pending = self._pending.setdefault(node_id, {})
         match frame:
+            case [kind, int(number), [str(name), *arguments]] if kind == PEER_CALL and name in self.handlers:
+                self.handlers[name](arguments)
+                self._send_bulk(node_id, [PEER_REPLY, number, _LANE, None, None])
             case [kind, int(number), [*arguments]] if kind == PEER_CALL and self.service is not None:
                 try:
                     outcome = [self.service.answer(node_id, arguments), None]

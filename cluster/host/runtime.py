@@ -24,7 +24,6 @@ from exdbsql.cluster.features import HEALTH_REPORTS, MemberLevels
 from exdbsql.cluster.host.admission import PeerAdmission
 from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.current_reads import LEASE_MS, clock_s
-from exdbsql.cluster.host.demand_transfer import Demand, follow_demand
 from exdbsql.cluster.host.departure import Departure
 from exdbsql.cluster.host.exchange_worker import ExchangeWorker
 from exdbsql.cluster.host.first_level import FirstLevel
@@ -33,6 +32,7 @@ from exdbsql.cluster.host.leader_transfer import ContentionTransfer, Reachabilit
 from exdbsql.cluster.host.lock_host import NodeLockHost
 from exdbsql.cluster.host.member_progress import MemberProgress
 from exdbsql.cluster.host.peer_calls import PeerCalls
+from exdbsql.cluster.host.placement import Placement
 from exdbsql.cluster.host.proposal_timeout import ProposalTimeout
 from exdbsql.cluster.host.proposals import CLOSE, Proposals
 from exdbsql.cluster.host.ready_loop import TICK_S, ReadyLoop
@@ -128,6 +128,7 @@ class Runtime:
         proposal_timeout: for how long proposals wait where nobody decides them.
         contention_transfer: hands the leadership over where this process is busy.
         reachability_transfer: hands it over where another node reaches more members.
+        placement: hands it over to a requested, preferred or cheaper node.
     """
 
     def __init__(
@@ -211,7 +212,7 @@ class Runtime:
         self.proposal_timeout = ProposalTimeout(self.ready_loop)
         self.contention_transfer = ContentionTransfer(self)
         self.reachability_transfer = ReachabilityTransfer(self)
-        self._demand = Demand()
+        self.placement = Placement(self)
         self._machine = machine
         self._on_change = on_change
         self._transport: TcpTransport | None = None
@@ -428,7 +429,7 @@ class Runtime:
             self.departure.stop_without_quorum()
             self.proposal_timeout.look(self.status.leader, loop.time(), self._why_no_leader)
             self.reachability_transfer.look(loop.time())
-            follow_demand(self, self._demand, loop.time())
+            self.placement.look(loop.time())
         elif self.locks.awaits_incarnation:
             self.locks.follow()
         self.contention_transfer.look(loop.time())
@@ -659,6 +660,8 @@ class Runtime:
             self.departure.hear(node_id)
         elif kind == GIL_CONTENTION:
             self.contention_transfer.received(node_id, frame)
+        elif kind == REACH and len(frame) > 2:
+            self.placement.received(node_id, frame)
         elif kind == REACH:
             self.reachability_transfer.received(node_id, frame)
         elif kind == EXCHANGE:

@@ -1,4 +1,4 @@
-"""Replicated state other than commands: barriers, cluster stop, exchange verdicts, lock epochs and the feature level.
+"""Replicated state other than commands: barriers, cluster stop, exchange verdicts, lock epochs and cluster settings.
 
 Only log entries change this state, so it is identical on all nodes (R2).
 
@@ -11,9 +11,12 @@ Only log entries change this state, so it is identical on all nodes (R2).
 - Verdict: the first verdict for an operation decides (R11), and later proposals receive it as their result.
 - Lock epochs: a REVOKE entry ends the earlier epochs of a node (:mod:`.lock_epochs`).
 - Feature level: the highest activated level applies (cluster/features.py).
+- Preferred leaders: the last list applies (cluster/host/placement.py). It needs level 5. A node stays listed when it
+  leaves, because it may return.
 """
 
 from collections import defaultdict, deque
+from collections.abc import Sequence
 from typing import Any, Final
 
 import msgpack
@@ -33,6 +36,7 @@ Its aborts of other nodes' operations count separately. Each must outlast the or
 CHECKED: Final = frozenset({MEETING, VERDICT, FENCE})
 """Kinds of the cluster's own entries that any node proposes, and whose content must be readable."""
 BARRIER, BARRIER_EXIT, STOP, STOP_DONE = "barrier", "barrier exit", "stop", "stop done"
+PREFER: Final = "prefer leader"
 
 Call = tuple[int, int, int]
 """(node, incarnation, number) of a proposal that somebody waits for."""
@@ -41,6 +45,11 @@ Call = tuple[int, int, int]
 def exit_of(number: int) -> bytes:
     """The entry data that withdraws the barrier call with this number."""
     return bytes(msgpack.packb([BARRIER_EXIT, number]))
+
+
+def preference_of(node_ids: Sequence[int]) -> bytes:
+    """The entry data that replaces the preferred leaders."""
+    return bytes(msgpack.packb([PREFER, *node_ids]))
 
 
 def activation_of(level: int) -> bytes:
@@ -73,7 +82,8 @@ def is_sound(kind: int, data: bytes) -> bool:
         return False
     if kind == MEETING and isinstance(value, list):
         is_exit = [type(v) for v in value] == [str, int] and value[0] == BARRIER_EXIT and value[1] > 0
-        return bool(is_exit or data in _ACTIVATIONS)
+        is_preference = value[:1] == [PREFER] and all(type(v) is int for v in value[1:])
+        return bool(is_exit or is_preference or data in _ACTIVATIONS)
     if kind == MEETING:
         return value in (BARRIER, STOP, STOP_DONE)
     if kind == FENCE:
@@ -99,7 +109,7 @@ def check_entries(entries: tuple[Entry, ...]) -> None:
 
 
 class Agreements:
-    """Barriers, stop requests, verdicts, lock epochs and the feature level, as of the applied index."""
+    """Barriers, stop requests, verdicts, lock epochs, the feature level and the preferred leaders, as of the applied index."""
 
     def __init__(self) -> None:
         self.inside: dict[tuple[int, int], list[int]] = {}
@@ -113,9 +123,14 @@ class Agreements:
         self.first_epochs: dict[int, Epoch] = {}
         """Node -> its first lock epoch that has not ended."""
         self.feature_level = 0
+        self.preferred_leaders: tuple[int, ...] = ()
 
-    def activate(self, entry: Entry) -> bool:
-        """Apply a MEETING entry if it activates a feature level, and return whether it does."""
+    def configure(self, entry: Entry) -> bool:
+        """Apply a MEETING entry if it sets the preferred leaders or a feature level, and return whether it does."""
+        value = msgpack.unpackb(entry.data)
+        if isinstance(value, list) and value[:1] == [PREFER]:
+            self.preferred_leaders = tuple(value[1:])
+            return True
         level = _ACTIVATIONS.get(entry.data, 0)
         self.feature_level = max(self.feature_level, level)
         return level > 0
@@ -198,6 +213,7 @@ class Agreements:
             sorted(self.stopped.items()),
             [[name, self.verdicts[name], *site] for site, names in sorted(self._decided.items()) for name in names],
             *([node_id, *epoch] for node_id, epoch in sorted(self.first_epochs.items())),
+            *([[PREFER, *self.preferred_leaders]] if self.preferred_leaders else []),
         ]
 
     @classmethod
@@ -213,5 +229,7 @@ class Agreements:
         made.stopped = dict(wire[2])
         for verdict in wire[3]:
             made._record(*verdict)
+        if wire[-1][:1] == [PREFER]:
+            made.preferred_leaders, wire = tuple(wire[-1][1:]), wire[:-1]
         made.first_epochs = {node_id: (term, serial) for node_id, term, serial in wire[4:]}
         return made

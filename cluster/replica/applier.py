@@ -170,7 +170,7 @@ class Applier:
             self._settle(entry.node_id, entry.incarnation, entry.number, commit)
         elif number:
             self._exit(entry, number, bool(entered))
-        elif entry.kind == MEETING and not self.agreements.activate(entry):
+        elif entry.kind == MEETING and not self.agreements.configure(entry):
             self._let_out(self.agreements.enter(entry, self._trusted_at(index)))
             if self.stop_index is None and self._is_stopped():
                 self.stop_index = index

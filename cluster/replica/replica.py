@@ -33,6 +33,7 @@ from exdbsql.cluster.replica.agreements import (
     exit_of,
     is_sound,
     left_by,
+    preference_of,
 )
 from exdbsql.cluster.replica.applier import Applier
 from exdbsql.cluster.replica.fencing import OwnIncarnation
@@ -57,6 +58,8 @@ class Replica:
         self.config = config
         self.has_ready = True
         """Whether `ready()` may have work for the host."""
+        self.unleased_reads = 0
+        """The number of reads that had to ask the leader. The host resets it."""
         self._outbox = Outbox()
         self._retry_ms = 4 * config.election_ms
         self._put_off = False
@@ -292,6 +295,10 @@ class Replica:
         """Activate a feature level that all members support. Outcome None."""
         return self._submit(MEETING, activation_of(level))
 
+    def submit_preferred_leaders(self, node_ids: Sequence[int]) -> int:
+        """Replace the preferred leaders, which needs feature level 5. Outcome None."""
+        return self._submit(MEETING, preference_of(node_ids))
+
     def submit_read_mark(self) -> int:
         """Outcome None once this node has applied everything that was committed at this call. It costs an entry."""
         return self._submit(READ_MARK, b"")
@@ -300,6 +307,7 @@ class Replica:
         """The same without an entry: after a later `ready()`, `core.reads.finished` has the token (R12)."""
         if self.core.reads.begin(token, now_ms):
             self.has_ready = True
+            self.unleased_reads += now_ms is None or not self.core.lease.is_valid(now_ms)
 
     def _submit(self, kind: int, data: bytes) -> int:
         self._check_may_submit()
@@ -449,6 +457,11 @@ class Replica:
     def feature_level(self) -> int:
         """The feature level that the applied log has activated. Any thread may read it."""
         return self.applier.agreements.feature_level
+
+    @property
+    def preferred_leaders(self) -> tuple[int, ...]:
+        """The preferred leaders in the applied log, the best first. Any thread may read them."""
+        return self.applier.agreements.preferred_leaders
 
     def first_epoch(self) -> Epoch:
         """This node's first lock epoch that the applied log has not ended. Any thread may call it."""

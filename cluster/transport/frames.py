@@ -22,7 +22,8 @@ The content after the kind is:
 - ASK_APPLIED: a request number and a log position. The receiver replies once it has applied that position.
 - APPLIED: the request number.
 - GIL_CONTENTION: the sender's percentage of delayed samples (cluster/host/leader_transfer.py).
-- REACH: the ids of the nodes that the sender reaches, including itself (same module).
+- REACH: the ids of the nodes that the sender reaches, including itself (same module). A leader of level 5 also gets
+  a form with the round trips to them (cluster/host/placement.py).
 - LOCKS: a packet of cluster/locks/channel.py.
 - PROGRESS: the sender's version, commit index and applied position.
 - EXCHANGE: see cluster/exchange/frames.py.

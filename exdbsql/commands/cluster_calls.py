@@ -12,7 +12,7 @@ from copy import copy
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
-from exdbsql.cluster.features import PARTIAL_REPLICAS, SUPPORTED_LEVEL
+from exdbsql.cluster.features import LEVEL_5_FORMS, PARTIAL_REPLICAS, SUPPORTED_LEVEL
 from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, wrong
 from exdbsql.cluster.threads.waits import Wait
@@ -204,6 +204,31 @@ class NodeCalls:
         """Give a member another rank."""
         self._require_operator("change a rank")
         self.node.operator.set_rank(node_id, rank)
+
+    def transfer_leadership(self, node_id: int) -> None:
+        """Make a voter the leader, and wait until it leads."""
+        with self._placing("transfer the leadership") as wait:
+            self.node.operator.transfer_leadership(node_id, wait)
+
+    def prefer_leaders(self, node_ids: Sequence[int]) -> None:
+        """Store the nodes that should lead, the best first. An empty list clears the preference."""
+        with self._placing("prefer a leader") as wait:
+            self.node.operator.check_voters(node_ids, wait)
+            if node_ids:
+                self.node.require_level(LEVEL_5_FORMS, "ALTER CLUSTER PREFER LEADER")
+            self.catch_up()
+            if node_ids or self.node.operator.preferred_leaders():  # clearing nothing must not need the level
+                self.node.operator.prefer_leaders(node_ids, wait)
+
+    @contextmanager
+    def _placing(self, what: str) -> Iterator[Wait]:
+        self._require_operator(what)
+        if self.replication.is_detached:
+            raise ClusterError(f"a detached node cannot {what}")
+        self.node.require_quorum()
+        with self._cancellable() as wait:
+            self.replication.wait_ready(wait)
+            yield wait
 
     def upgrade(self) -> None:
         """Activate this version's feature level. Raises NotSupportedError if a member lacks it."""

@@ -10,6 +10,8 @@
     ALTER CLUSTER REMOVE NODE 2                   remove a permanently unavailable member
     ALTER CLUSTER ADMIT SITE 3 AS role ...        confine a site: [KEY '...'] [LOGINS (role, ...)] [RELAY]
     ALTER CLUSTER NODE 2 RANK 0                   change a member's rank
+    ALTER CLUSTER TRANSFER LEADERSHIP TO NODE 2   make a voter the leader now
+    ALTER CLUSTER PREFER LEADER {2, 0 | NONE}     store the nodes that should lead, the best first
     ALTER CLUSTER UPGRADE                         activate this version's feature level, which is permanent
     ALTER CLUSTER FORCE RECOVERY                  continue from this node's data after losing the others
 """
@@ -19,7 +21,7 @@ from exdbsql.commands.syntax.cluster_syntax import AlterCluster
 
 
 def alter_cluster(session: ClusterSession, statement: AlterCluster) -> None:
-    """Carry it out; what is to be said goes into the session's notices.
+    """Execute ALTER CLUSTER, and report through notices.
 
     Raises:
         Error: the cluster's; see :class:`~exdbsql.dbapi.connection.Connection`.
@@ -45,5 +47,9 @@ def alter_cluster(session: ClusterSession, statement: AlterCluster) -> None:
             calls.admit_site(statement.admission)
         case "NODE RANK":
             calls.set_rank(statement.node, statement.rank)
+        case "TRANSFER LEADERSHIP":
+            calls.transfer_leadership(statement.node)
+        case "PREFER LEADER":
+            calls.prefer_leaders(statement.nodes)
         case _:
             session.notice(f"WARNING: {calls.force_recovery()}")

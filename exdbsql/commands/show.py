@@ -349,6 +349,11 @@ def _cluster(session: ClusterSession) -> Answer:
         "bytes sent": info.bytes_sent,
         "bytes received": info.bytes_recv,
     }
+    if preferred := calls.node.operator.preferred_leaders():
+        members = {member.node_id for member in report.members}
+        facts["preferred leaders"] = ", ".join(
+            str(one) if one in members else f"{one} (no member)" for one in preferred
+        )
     if state.change:
         facts["change of members"] = state.change
     if state.reasons:

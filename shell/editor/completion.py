@@ -145,7 +145,7 @@ def candidates_after(
     if first in _EXCHANGE:
         yield from _exchange_candidates(statement, catalog, typed)
         return
-    if first == "ALTER" and before in ("NODE", "TO") and statement[1].upper == "CLUSTER":
+    if first == "ALTER" and before in ("NODE", "TO", "LEADER") and statement[1].upper == "CLUSTER":
         yield "node", map(str, catalog.nodes)
         if before == "NODE":
             return

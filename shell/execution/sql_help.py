@@ -241,13 +241,15 @@ QUARANTINE DISCARD {table [WHERE (condition)], ... | ALL} [FROM id, ...]
     exdb_quarantine lists them; the next exchange to its sender undoes a discarded change there""",
     ),
     "ALTER CLUSTER": (
-        "leave, join or stop the cluster, change its members, or force recovery",
+        "leave, join or stop the cluster, change its members or its leader, or force recovery",
         """ALTER CLUSTER DETACH                          leave the cluster to work locally
 ALTER CLUSTER ATTACH [DISCARD LOCAL CHANGES]  rejoin; fails on local changes unless DISCARD saves them to a file
 ALTER CLUSTER JOIN 'cluster id'               move to a restored cluster, keeping the node-local rows
 ALTER CLUSTER STOP                            stop the cluster; waits until all active nodes have run it
 ALTER CLUSTER REMOVE NODE id                  remove a member that will not return
 ALTER CLUSTER NODE id RANK rank               give a member another rank
+ALTER CLUSTER TRANSFER LEADERSHIP TO NODE id  make a voter the leader now
+ALTER CLUSTER PREFER LEADER {id, ... | NONE}  store the nodes that should lead, the best first
 ALTER CLUSTER UPGRADE                         activate the newest feature level once all members are upgraded
 ALTER CLUSTER FORCE RECOVERY                  continue alone after the permanent loss of the other nodes""",
     ),

@@ -11,7 +11,7 @@ from exdbsql.schema.types.utility_reader import UtilityReader
 
 @lazy_dataclass(frozen=True)
 class AlterCluster(Independent):
-    """ALTER CLUSTER; `discard` goes with ATTACH and JOIN, `node` and `rank` with changes of members."""
+    """ALTER CLUSTER; `discard` goes with ATTACH and JOIN, `node` and `rank` with changes of members or the leader."""
 
     action: str
     discard: bool = False
@@ -19,6 +19,7 @@ class AlterCluster(Independent):
     rank: int = 0
     cluster_id: int = 0
     admission: Admission | None = None
+    nodes: tuple[int, ...] = ()
 
 
 def read_alter_cluster(reader: UtilityReader) -> AlterCluster:
@@ -42,10 +43,24 @@ def read_alter_cluster(reader: UtilityReader) -> AlterCluster:
         node = reader.integer("a node id")
         reader.expect("rank")
         return AlterCluster("NODE RANK", node=node, rank=reader.integer("a rank"))
+    if reader.accept("transfer"):
+        for word in ("leadership", "to", "node"):
+            reader.expect(word)
+        return AlterCluster("TRANSFER LEADERSHIP", node=reader.integer("a node id"))
+    if reader.accept("prefer"):
+        reader.expect("leader")
+        return AlterCluster("PREFER LEADER", nodes=() if reader.accept("none") else _read_nodes(reader))
     raise reader.error(
-        expected="DETACH, ATTACH [DISCARD LOCAL CHANGES], JOIN, STOP, ADMIT SITE, REMOVE NODE, NODE id RANK, UPGRADE "
-        "or FORCE RECOVERY"
+        expected="DETACH, ATTACH [DISCARD LOCAL CHANGES], JOIN, STOP, ADMIT SITE, REMOVE NODE, NODE id RANK, "
+        "TRANSFER LEADERSHIP, PREFER LEADER, UPGRADE or FORCE RECOVERY"
     )
+
+
+def _read_nodes(reader: UtilityReader) -> tuple[int, ...]:
+    nodes = [reader.integer("a node id or NONE")]
+    while reader.accept(","):
+        nodes.append(reader.integer("a node id"))
+    return tuple(dict.fromkeys(nodes))
 
 
 def _read_admission(reader: UtilityReader) -> Admission:

@@ -207,6 +207,9 @@ def test_roles_in_a_cluster(tmp_path, is_disk):
             "STOP",
             "REMOVE NODE 2",
             "NODE 2 RANK 0",
+            "TRANSFER LEADERSHIP TO NODE 2",
+            "PREFER LEADER 2",
+            "PREFER LEADER NONE",
             "FORCE RECOVERY",
         ):
             fails(app.execute, f"ALTER CLUSTER {action}")
