@@ -90,7 +90,7 @@ class Bootstrap:
         lost = c.phase in IN_CLUSTER and c.leader is None
         if not (lost or c.phase in STATELESS) or c.now < self._retry_at:
             return
-        self._retry_at = c.now + c.config.retry_ms
+        self._retry_at = c.now + c.config.retry_ms + c.round_trips.voters_allowance_ms()
         self._forget_if_nothing_happened()
         if c.phase in IN_CLUSTER:
             # No leader feeds this node: perhaps it was taken off the list, and the one who leads will tell it; perhaps too
@@ -194,7 +194,8 @@ class Bootstrap:
 
     def _gave_up(self) -> bool:
         """Agreed to found, and nothing came of it for a while."""
-        return self.core.now >= self._founded_ms + 8 * self.core.config.election_ms
+        c = self.core
+        return c.now >= self._founded_ms + 8 * c.config.election_ms + 2 * c.round_trips.voters_allowance_ms()
 
     def _is_bound(self) -> bool:
         """Whether somebody may have voted in the cluster that this node has agreed to found: then it is that one, or

@@ -58,18 +58,23 @@ class Elections:
     def patience_ms(self) -> int:
         """How long this node waits beyond its random deadline.
 
-        A round must last until the voters have saved their votes. A sick node lets the healthy ones campaign first.
+        A round must last until the voters have saved their votes, and their answers have arrived. A sick node lets the
+        healthy ones campaign first.
         """
         c, round_ms = self.core, self.core.config.election_ms
-        if not c.config.stall_ms or c.id in c.sites.ids:
+        if c.id in c.sites.ids:
             return 0
+        is_in_round = c.leader is None and (self.rounds or c.role != FOLLOWER)
+        network_ms = c.round_trips.voters_allowance_ms() if is_in_round else 0
+        if not c.config.stall_ms:
+            return network_ms
         deference_ms = 0 if c.health.state_of(c.id) == HEALTHY else 2 * round_ms
         if c.leader is not None:
             return deference_ms + self.leader_timeout_ms() - round_ms
         if not self.rounds:
-            return deference_ms
+            return deference_ms + network_ms
         saving_ms = 2 * min(c.health.saves.latest_ms, c.config.stall_ms + c.health.saves.fastest_ms)
-        return deference_ms + saving_ms + (round_ms << min(self.rounds - 1, MAX_DOUBLINGS)) - round_ms
+        return deference_ms + network_ms + saving_ms + (round_ms << min(self.rounds - 1, MAX_DOUBLINGS)) - round_ms
 
     # ---- the candidate ----
 

@@ -1,7 +1,7 @@
 """Puts the pieces of an arriving snapshot in order, and passes them to a spool.
 
 Pieces may be lost, repeated or late. A leader may also start again at the same index, with the rows in another order.
-A repeated piece that differs from its first copy reveals that.
+A repeated piece that differs from its first copy reveals that. A piece with the number -1 only asks for an answer.
 
 The receiver decodes and stores each piece before it acknowledges it, and installs the result in one step.
 """

@@ -36,7 +36,8 @@ SLOW_SHARE: Final = 12
 SUSPICION_MS: Final = 1000
 """A suspicion ends once the disk has not seemed slow for this long. A single slow save elsewhere causes such a gap."""
 LAG_MS: Final = 200
-"""A suspected follower is SLOW if it lacks a commit of this age, once its running save and this time have passed."""
+"""A suspected follower is SLOW if it lacks a commit of this age, once its running save and this time have passed.
+Its round trip is added."""
 
 TRANSFER_MS: Final = 2000
 """The interval between a sick leader's attempts to hand over. It takes no proposals during an attempt."""
@@ -174,8 +175,9 @@ class Judge:
         if c.clock_ms > seen_ms + SUSPICION_MS:
             since_ms = c.clock_ms
         self._suspicions[node_id] = since_ms, c.clock_ms
-        is_behind = c.leading.progress[node_id].match < self._commit_of_age(LAG_MS)
-        return is_behind and c.clock_ms >= since_ms + save_ms + LAG_MS
+        lag_ms = LAG_MS + c.round_trips.last_ms(node_id)
+        is_behind = c.leading.progress[node_id].match < self._commit_of_age(lag_ms)
+        return is_behind and c.clock_ms >= since_ms + save_ms + lag_ms
 
     def _is_barred(self, node_id: int, state: str) -> bool:
         """Whether a follower is sick or on probation."""

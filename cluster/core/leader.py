@@ -45,7 +45,7 @@ from exdbsql.cluster.core.follower import REFUSED, TAKEN
 from exdbsql.cluster.core.message_codec import configuration_to_wire
 from exdbsql.cluster.core.messages import Heartbeat, HeartbeatReply, SnapshotChunk, SnapshotReply, TimeoutNow
 from exdbsql.cluster.core.phases import LEADER
-from exdbsql.cluster.core.progress import LARGE_IN_FLIGHT, PROBE, REPLICATE, SNAPSHOT, Progress, Transfer
+from exdbsql.cluster.core.progress import LARGE_IN_FLIGHT, PROBE, REPLICATE, RESEND_BYTES, SNAPSHOT, Progress, Transfer
 from exdbsql.cluster.core.quorum import committed_index
 from exdbsql.schema.errors import Error
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
@@ -286,19 +286,43 @@ class Leader:
         if not self._for_me(m.term) or p is None:
             return
         self._heard(p, m)
+        p.windows = self.core.round_trips.windows(sender)
         if not p.owes_answer():
             p.moved_ms, p.resend_heartbeats = self.core.now, 1
-        elif self.has_lost(sender, p) and not (p.transfer and p.transfer.rewind()):
-            p.next = p.match + 1 if p.match else min(p.next, m.last_index + 1)
-            p.probe()
+        elif self.has_lost(sender, p):
+            if p.state == REPLICATE and self._is_large(p.match + 1, p.next - 1):
+                self._append_to(sender, p, 0)
+            elif not self.resume_snapshot(sender, p):
+                p.next = p.match + 1 if p.match else min(p.next, m.last_index + 1)
+                p.probe()
+
+    def _is_large(self, first: int, last: int) -> bool:
+        """Whether these entries may exceed `RESEND_BYTES`."""
+        log = self.core.log
+        if first <= log.base_index:
+            return self.backlog.size + log.size > RESEND_BYTES
+        entries = log.batch(first, last + 1 - first, self.core.config.max_append_bytes)
+        return sum([len(entry.data) for entry in entries]) > RESEND_BYTES or first + len(entries) <= last
+
+    def resume_snapshot(self, to: int, p: Progress) -> bool:
+        """Handle the timeout of a follower's snapshot. Return False if it has none that can continue."""
+        c, transfer = self.core, p.transfer
+        if transfer is None:
+            return False
+        if transfer.kept_bytes <= RESEND_BYTES:
+            return transfer.rewind()
+        transfer.queries.append(transfer.sent)
+        c.send(to, SnapshotChunk(c.cluster, c.term, transfer.log_index, transfer.term, -1, False, b""))
+        return True
 
     def has_lost(self, node_id: int, p: Progress) -> bool:
-        """Whether to resend what a follower has not acknowledged."""
+        """Whether a follower's acknowledgement is overdue."""
         c = self.core
         if node_id in c.sites.ids and p.state != PROBE and c.now < p.moved_ms + c.config.resume_ms:
             return False
         report = c.health.reports.get(node_id)
-        return p.has_lost(c.now, c.config.heartbeat_ms + (0 if report is None else 2 * report.fastest_save_ms))
+        timeout_ms = c.config.heartbeat_ms + (0 if report is None else 2 * report.fastest_save_ms)
+        return p.has_lost(c.now, timeout_ms, c.round_trips.allowance_ms(node_id))
 
     def on_snapshot_reply(self, sender: int, m: SnapshotReply) -> None:
         p = self.core.repair.transfers.get(sender) or self.progress.get(sender)
@@ -319,7 +343,10 @@ class Leader:
         else:
             if m.wanted > p.transfer.wanted:
                 p.moved_ms = self.core.now
+            is_lost = p.transfer.shows_loss(m.wanted)
             p.transfer.acknowledge(m.wanted)
+            if is_lost and not p.transfer.rewind():
+                p.probe()
 
     # ---- one turn's work ----
 
@@ -490,11 +517,11 @@ class Leader:
         elif p.state == PROBE:
             if not p.waiting:
                 p.waiting = True
-                is_empty = (p.match == 0 and p.next > 1) or to in c.sites.ids
+                is_empty = (p.match == 0 and p.next > 1) or to in c.sites.ids or self._is_large(p.next, log.last_index)
                 self._append_to(to, p, 0 if is_empty else c.config.max_append_entries)
         else:
             while p.next <= log.last_index and p.inflight < (
-                LARGE_IN_FLIGHT if p.is_far_behind or to in c.sites.ids else c.config.max_inflight
+                LARGE_IN_FLIGHT if p.is_far_behind or to in c.sites.ids else p.windows * c.config.max_inflight
             ):
                 self._append_to(to, p, c.config.max_append_entries)
                 if p.state != REPLICATE:
@@ -593,7 +620,7 @@ class Leader:
             if self._is_paced and transfer.spent_bytes >= c.config.snapshot_pace_bytes:
                 return
             try:
-                piece = transfer.next_piece()
+                piece = transfer.next_piece(c.round_trips.windows(to))
             except Error as error:
                 if error.sqlstate != DATA_CORRUPTED:
                     raise
@@ -672,7 +699,7 @@ class Leader:
         if not chosen:
             return
         self.handing_to = chosen[0]
-        self.handing_until = c.now + c.config.election_ms
+        self.handing_until = c.now + c.config.election_ms + c.round_trips.allowance_ms(chosen[0])
         self._hand_over_if_ready()
 
     def _hand_over_if_ready(self) -> None:

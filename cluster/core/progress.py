@@ -4,8 +4,13 @@
 - replicate: Appends are pipelined, up to a limit.
 - snapshot: the follower needs compacted entries, so it first receives a snapshot, a few chunks at a time.
 
-The retransmission timeout doubles each time. Large Appends use a bulk connection. Later ones follow on it until those
-are acknowledged, which preserves order. During commits, a snapshot gets about 20 chunks or 384 KiB per tick.
+The retransmission timeout and the windows grow with the round trip (round_trips.py), and the timeout doubles each time.
+Large Appends use a bulk connection. Later ones follow on it until those are acknowledged, which preserves order. During
+commits, a snapshot gets about 20 chunks or 384 KiB per tick.
+
+No timeout suits a large transfer on a thin link, where each duplicate would delay the rest. The leader therefore
+resends at most `RESEND_BYTES` on a timeout. Behind more data it sends an empty Append or chunk, and resends only what
+the answer shows to be missing.
 """
 
 from collections.abc import Iterator
@@ -23,6 +28,9 @@ SMALL_IN_FLIGHT: Final = 64
 
 SMALL_BYTES: Final = 256 * 1024
 """So much may wait for acknowledgement where pieces count as small."""
+
+RESEND_BYTES: Final = 64 * 1024
+"""The most data that is sent without knowing that the follower needs it."""
 
 MAX_RESEND_HEARTBEATS: Final = 32
 """For how many heartbeats at most a node may say nothing of what it was sent, before that is sent again."""
@@ -47,6 +55,13 @@ class Transfer:
     """What the pieces count for that were sent since the last tick."""
     asked: int = -1
     """The highest number that the receiver has asked for since pieces were last sent again; -1: it has said nothing."""
+    queries: list[int] = field(default_factory=list)
+    """For each unanswered empty chunk, the number of pieces that were sent before it."""
+
+    def shows_loss(self, wanted: int) -> bool:
+        """Whether an answer acknowledges nothing new, although an empty chunk has followed the missing piece."""
+        self.queries = [sent for sent in self.queries if sent >= wanted]
+        return wanted <= self.wanted and bool(self.queries) and self.queries.pop(0) > wanted
 
     def acknowledge(self, wanted: int) -> None:
         """The receiver has everything below `wanted`. An older answer may come behind a newer one.
@@ -65,12 +80,12 @@ class Transfer:
         not kept.
         """
         is_lost = 0 <= self.asked < self.wanted
-        self.sent, self.asked = self.wanted, -1
+        self.sent, self.asked, self.queries = self.wanted, -1, []
         return not is_lost
 
-    def next_piece(self) -> tuple[int, bytes, bool] | None:
+    def next_piece(self, windows: int = 1) -> tuple[int, bytes, bool] | None:
         """(number, data, whether it is the last) of the piece to send now, or None."""
-        most = SMALL_IN_FLIGHT if self.kept_bytes < SMALL_BYTES else LARGE_IN_FLIGHT
+        most = windows * SMALL_IN_FLIGHT if self.kept_bytes < windows * SMALL_BYTES else LARGE_IN_FLIGHT
         if self.sent >= self.wanted + most:
             return None
         # One piece is made ahead, so that the last one is known as such.
@@ -106,6 +121,7 @@ class Progress:
         resend_heartbeats: for how many heartbeats nothing may move, with something on its way, before that is taken for
             lost.
         taken_bytes: size of the last snapshot that it has taken.
+        windows: `RoundTrips.windows` at its last answer to a heartbeat.
     """
 
     next: int
@@ -124,6 +140,7 @@ class Progress:
     resend_heartbeats: int = 1
     transfer: Transfer | None = None
     taken_bytes: int = 0
+    windows: int = 1
 
     def restart(self, incarnation: int, next_index: int) -> None:
         """Probe the log of a new incarnation, which may have lost all entries (R6 c)."""
@@ -154,14 +171,14 @@ class Progress:
             return self.transfer.wanted < self.transfer.sent
         return self.waiting or self.match < self.next - 1 or self.commit < self.sent_commit
 
-    def has_lost(self, now_ms: int, heartbeat_ms: int) -> bool:
+    def has_lost(self, now_ms: int, heartbeat_ms: int, allowance_ms: int) -> bool:
         """Whether to resend the data in flight. Called when the follower answers.
 
         It need not be lost. A follower that applies large entries reads nothing meanwhile, and then answers several
         heartbeats before the next entries; to send those again would keep it busy for longer. So the timeout grows each
         time, until it has answered all.
         """
-        if now_ms - self.moved_ms < self.resend_heartbeats * heartbeat_ms:
+        if now_ms - self.moved_ms < self.resend_heartbeats * heartbeat_ms + allowance_ms:
             return False
         self.resend_heartbeats = min(2 * self.resend_heartbeats, MAX_RESEND_HEARTBEATS)
         self.moved_ms = now_ms

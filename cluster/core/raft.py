@@ -255,6 +255,7 @@ class Core:
         self._last_tick = self.clock_ms = self.health.progressed_ms = now_ms
         if self.phase in ENDED:
             return
+        self.round_trips.tick()
         self.bootstrap.tick()
         self.recovery.tick()
         self.following.tick()

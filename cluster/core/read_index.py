@@ -77,7 +77,8 @@ class Reads:
 
     def tick(self) -> None:
         """Repeat a request that may be lost."""
-        if self._unanswered and self.core.now >= self._sent_ms + self.core.config.retry_ms:
+        c = self.core
+        if self._unanswered and c.now >= self._sent_ms + c.config.retry_ms + c.round_trips.voters_allowance_ms():
             self.ask()
 
     def flush(self) -> None:
@@ -120,7 +121,7 @@ class ReadService:
         self.waiting: deque[tuple[int, int, ReadRequest]] = deque()
         """Requests with their senders, each behind the number of the first check that is sent after it arrived."""
         self._round = 0
-        self._checked_ms = 0
+        self._check_again_ms = 0
         self._confirmed: dict[int, int] = {}
 
     def start_over(self) -> None:
@@ -144,12 +145,13 @@ class ReadService:
         while waiting and waiting[0][0] <= confirmed:
             _, sender, request = waiting.popleft()
             self._reply(sender, request)
-        if waiting and (waiting[-1][0] > self._round or c.now >= self._checked_ms + c.config.heartbeat_ms):
+        if waiting and (waiting[-1][0] > self._round or c.now >= self._check_again_ms):
             self._check()
 
     def _check(self) -> None:
         c = self.core
-        self._round, self._checked_ms = self._round + 1, c.now
+        self._round += 1
+        self._check_again_ms = c.now + c.config.heartbeat_ms + c.round_trips.voters_allowance_ms()
         check = LeaderCheck(c.cluster, c.term, self._round, any(m.lease_from_ms >= 0 for _, _, m in self.waiting))
         for node_id in sorted(c.configuration.ids() - c.sites.ids):
             if node_id in c.present:

@@ -188,10 +188,11 @@ class Repair:
                 c.leading.feed_snapshot(node_id, p)
 
     def _tend_transfers(self) -> None:
+        leading = self.core.leading
         for node_id, p in self.transfers.items():
             if p.transfer is not None:
                 p.transfer.spent_bytes = 0
-                if p.owes_answer() and self.core.leading.has_lost(node_id, p) and not p.transfer.rewind():
+                if p.owes_answer() and leading.has_lost(node_id, p) and not leading.resume_snapshot(node_id, p):
                     p.probe()
 
     def _hand_over(self) -> None:

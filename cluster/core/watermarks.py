@@ -79,7 +79,7 @@ class RollbackDetector:
         mark = Watermark(c.log.term_at(c.applied) or 0, c.applied, c.id)
         if self._first is None:
             self._first, self._unconfirmed = mark, c.sites.trusted()
-            self._confirm_until = c.now + 2 * c.config.election_ms
+            self._confirm_until = c.now + 2 * c.config.election_ms + c.round_trips.voters_allowance_ms()
         if len(c.known) > 1:
             self._merge((mark,))
 

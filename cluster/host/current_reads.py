@@ -17,7 +17,7 @@ LEASE_MS: Final = 200
 """The duration of a read lease. A promise that outlasts it must end within the election timeout."""
 
 NO_QUORUM_MS: Final = 1000
-"""A node is cut off after so long without a quorum. Connections that were only reset are back by then."""
+"""A node is cut off after so long without a quorum. Reset connections are back by then, or after their allowance."""
 
 NO_LEADER_MS: Final = 5000
 """A node is cut off after so long without a leader, although its connections would make a quorum."""
@@ -80,7 +80,8 @@ class CurrentReads:
         if has_quorum != self._had_quorum or (has_quorum and core.leader is not None):
             self.is_cut_off = self.is_cut_off and not has_quorum
             self._had_quorum, self._since_ms = has_quorum, core.now
-        if core.now - self._since_ms >= (NO_LEADER_MS if has_quorum else NO_QUORUM_MS):
+        overdue_ms = core.now - self._since_ms - (NO_LEADER_MS if has_quorum else NO_QUORUM_MS)
+        if overdue_ms >= 0 and overdue_ms >= core.round_trips.voters_allowance_ms():
             self.is_cut_off = self.was_cut_off = True
         if self.is_cut_off or self._replica.is_leaving:
             self.fail_all(self._refusal())

@@ -110,7 +110,8 @@ class Departure:
             return
         runtime.replica.transfer_leadership()
         runtime.ready_loop.schedule_run()
-        runtime.ready_loop.call_later(HANDOVER_S, runtime.finish)
+        allowance_s = runtime.replica.core.round_trips.voters_allowance_ms() / 1000
+        runtime.ready_loop.call_later(HANDOVER_S + allowance_s, runtime.finish)
 
     def leave(self, timeout_s: float) -> None:
         """Take this node off the member list; the incarnation ends once that is done, or cannot be within `timeout_s`."""

@@ -162,6 +162,10 @@ class NodeLockHost:
         """The ids of the members that may hold locks."""
         return self._core.configuration.ids() - self._core.sites.confined
 
+    def allowance_s(self, node_id: int) -> float:
+        """See :class:`LockHost`. An excluded node gets none, because it is connected and sick."""
+        return 0.0 if self._core.health.is_excluded(node_id) else self._core.round_trips.allowance_ms(node_id) / 1000
+
     def position_for(self, node_id: int, at_least: int) -> int:
         """The commit index. A new leader does not know it yet, and assumes that its whole log is committed."""
         position = max(self._core.commit, self._term_start, at_least)

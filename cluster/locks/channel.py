@@ -9,6 +9,8 @@ from exdbsql.schema.types import codec
 
 Message = tuple[Any, ...]
 
+TICK_S: Final = 0.1
+
 RESEND_TICKS: Final = 3
 
 SLOWEST_BYTES_PER_TICK: Final = 2048
@@ -67,12 +69,12 @@ class Channel:
             messages += content if data[:1] == _ARRAY else (content,)
         return messages
 
-    def tick(self) -> None:
-        """Send overdue messages and acknowledgements."""
+    def tick(self, allowance_s: float = 0.0) -> None:
+        """Send overdue messages and acknowledgements. `allowance_s` extends the timeout for a far peer."""
         if self._unacknowledged:
             self._stalled_ticks += 1
             size = sum(len(data) for _, data in self._unacknowledged)
-            if self._stalled_ticks >= RESEND_TICKS + size // SLOWEST_BYTES_PER_TICK:
+            if self._stalled_ticks >= RESEND_TICKS + size // SLOWEST_BYTES_PER_TICK + allowance_s // TICK_S:
                 self._stalled_ticks = 0
                 for number, data in self._unacknowledged:
                     self._emit(number, data)

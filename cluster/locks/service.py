@@ -28,6 +28,9 @@ class LockHost(LeaderLog, NodeLog, Protocol):
     def members(self) -> Collection[int]:
         """The ids of the cluster's members."""
 
+    def allowance_s(self, node_id: int) -> float:
+        """The time to add to a timeout for the network between this node and another."""
+
     def end_epochs(self, node_id: int, first: Epoch) -> bool:
         """Append the entry that ends a node's epochs before `first`. Return False if its locks must stay for now."""
 
@@ -50,6 +53,8 @@ class LockService:
         self._serial = int(host.now() * 1000)
         self._clients: dict[int, Channel] = {}
         self._upstream: Channel | None = None
+        self._server_id = node_id
+        self._overdue_since: dict[int, float] = {}
         self._own_messages: deque[Message] = deque()
         self._is_due = False
         """Whether the server has work for `flush`."""
@@ -96,6 +101,7 @@ class LockService:
             self.server.sequences.close()
         self._term, self.server = term, None
         self._clients.clear()
+        self._overdue_since.clear()
         if self._upstream is not None and self._upstream.epoch[0] < term:
             self._upstream = None
 
@@ -110,18 +116,26 @@ class LockService:
     def tick(self) -> None:
         """Handle timeouts. Call it about ten times a second."""
         self.client.tick()
-        for channel in (self._upstream, *self._clients.values()):
+        for peer, channel in ((self._server_id, self._upstream), *self._clients.items()):
             if channel is not None:
-                channel.tick()
+                channel.tick(self._host.allowance_s(peer))
         if self.server is not None:
             self.server.table.now = self._host.now()
-            for node_id in self.server.overdue():
+            for node_id in self._overdue(self.server):
                 if self._host.end_epochs(node_id, (self._term, self._serial + 1)):
                     self._clients.pop(node_id, None)  # `follow` opens a channel of a new epoch
                     self.server.revoke(node_id)
             self.server.tick()
             self._is_due = True
             self.flush()
+
+    def _overdue(self, server: LockServer) -> list[int]:
+        """The absent nodes whose time has passed. A far node needs more to connect again."""
+        now = server.table.now
+        self._overdue_since = {node_id: self._overdue_since.get(node_id, now) for node_id in server.overdue()}
+        return [
+            node_id for node_id, since in self._overdue_since.items() if now >= since + self._host.allowance_s(node_id)
+        ]
 
     def receive(self, sender: int, packet: list[Any]) -> None:
         """Handle a peer's packet. Raises ProtocolError if it is malformed."""
@@ -144,7 +158,7 @@ class LockService:
             return
         opens = epoch[0] == self._term and content[:2] == [0, 1]  # the first packet of a server
         if opens and (self._upstream is None or epoch > self._upstream.epoch):
-            self._upstream = self._channel(sender, epoch)
+            self._upstream, self._server_id = self._channel(sender, epoch), sender
             self.client.connect(epoch)
         if self._upstream is not None and epoch == self._upstream.epoch:
             for message in self._upstream.receive(*content):

@@ -6,6 +6,10 @@ from exdbsql.cluster.core.entries import Proposal
 
 BATCH_BYTES: Final = 1 << 20
 
+FASTEST_BYTES_PER_MS: Final = 2048
+SLOWEST_BYTES_PER_MS: Final = 16
+"""The rate at which proposals are assumed to travel. It halves with each timeout, as duplicates fill a thin link."""
+
 
 class Outbox:
     """Proposals in the order of their numbers.
@@ -22,6 +26,7 @@ class Outbox:
         self._route = (-1, -1)
         self._since_ms = 0
         self._stuck_at = 0
+        self._bytes_per_ms = FASTEST_BYTES_PER_MS
 
     def add(self, kind: int, data: bytes) -> int:
         number = self.next_number
@@ -54,7 +59,8 @@ class Outbox:
     def take(self, route: tuple[int, int], now_ms: int, retry_ms: int) -> list[Proposal]:
         """What is to be sent now along this route (leader, term).
 
-        Everything unsettled when the route is new, or when nothing was settled for `retry_ms`; else what is new.
+        That is everything unsettled if the route is new, or if nothing was settled for `retry_ms` and the time that
+        the proposals need to travel. Otherwise it is what is new.
         """
         unsettled, resends = self.unsettled, route != self._route
         if resends:
@@ -62,7 +68,9 @@ class Outbox:
         elif self._sent_up_to and unsettled and now_ms >= self._since_ms + retry_ms:
             oldest = next(iter(unsettled))
             resends = oldest <= self._stuck_at
-            self._since_ms, self._stuck_at = now_ms, oldest
+            rate = self._bytes_per_ms // 2 if resends else self._bytes_per_ms * 5 // 4
+            self._bytes_per_ms = min(max(rate, SLOWEST_BYTES_PER_MS), FASTEST_BYTES_PER_MS)
+            self._since_ms, self._stuck_at = now_ms + self.size_bytes() // self._bytes_per_ms, oldest
         if self._sent_up_to >= self.next_number - 1 and not resends:
             return []
         low, proposals = self._low(), []
