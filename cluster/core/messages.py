@@ -241,7 +241,7 @@ class ReadReply(NamedTuple):
     number: int
     log_index: int
     lease_from_ms: int
-    """As in the request if a lease is granted, otherwise -1."""
+    """As in the request if a lease is granted, otherwise -1. A long lease adds the time by which it is longer."""
     configuration_index: int
     """The log index of the configuration for which the lease holds."""
 
@@ -254,6 +254,15 @@ class LeaderCheck(NamedTuple):
     round: int
     backs_lease: bool
     """A reply promises to complete no election while a lease may last."""
+
+
+class LongLeaderCheck(NamedTuple):
+    """A LeaderCheck that backs a long lease. It needs feature level 5."""
+
+    cluster: int
+    term: int
+    round: int
+    lease_ms: int
 
 
 class LeaderCheckReply(NamedTuple):
@@ -336,6 +345,7 @@ Message = (
     | Outcomes
     | HealthReport
     | SnapshotRequest
+    | LongLeaderCheck
 )
 
 MESSAGE_KINDS: tuple[type[Message], ...] = (
@@ -371,6 +381,7 @@ MESSAGE_KINDS: tuple[type[Message], ...] = (
     Outcomes,
     HealthReport,
     SnapshotRequest,
+    LongLeaderCheck,
 )
 """The place in this list is the kind's number on the wire; new kinds go to the end."""
 

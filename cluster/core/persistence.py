@@ -18,14 +18,14 @@ from typing import TYPE_CHECKING, Final
 
 from exdbsql.cluster.core.configuration import Configuration
 from exdbsql.cluster.core.entries import Append
-from exdbsql.cluster.core.messages import HealthReport, Heartbeat, LeaderCheck, Outcomes, ReadReply
+from exdbsql.cluster.core.messages import HealthReport, Heartbeat, LeaderCheck, LongLeaderCheck, Outcomes, ReadReply
 from exdbsql.cluster.core.phases import ENDED, LEADER
 from exdbsql.cluster.core.ready import OutcomeMark, Save
 
 if TYPE_CHECKING:
     from exdbsql.cluster.core.raft import Core
 
-_SILENT_ON_DISK: Final = (Append, Heartbeat, ReadReply, LeaderCheck, HealthReport, Outcomes)
+_SILENT_ON_DISK: Final = (Append, Heartbeat, ReadReply, LeaderCheck, LongLeaderCheck, HealthReport, Outcomes)
 """A leader's usual messages. They promise nothing about its saved entries."""
 
 

@@ -225,6 +225,7 @@ class Core:
             msg.ReadRequest: self.read_service.on_request,
             msg.ReadReply: self.reads.on_reply,
             msg.LeaderCheck: self.read_service.on_check,
+            msg.LongLeaderCheck: self.read_service.on_check,
             msg.LeaderCheckReply: self.read_service.on_check_reply,
             msg.HealthReport: self.health.on_report,
         }
@@ -244,7 +245,7 @@ class Core:
         else:
             self.refresh()
         if self.cluster:
-            self.promise.renew()
+            self.promise.restart()
 
     # ---- what happens ----
 
@@ -648,7 +649,7 @@ class Core:
             marker = last._replace(founding=founding)
         elif self.id not in newest.ids() or self._is_replaying(self.config.left_marker, newest):
             return
-        marker = marker._replace(watermarks=self.rollback.watermarks())
+        marker = marker._replace(watermarks=self.rollback.watermarks(), backs_long_leases=self.promise.may_be_long)
         if marker != last:
             self.marker = self.last_marker = marker
 

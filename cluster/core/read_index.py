@@ -14,7 +14,14 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING
 
-from exdbsql.cluster.core.messages import LeaderCheck, LeaderCheckReply, ReadReply, ReadRequest
+from exdbsql.cluster.core.messages import (
+    MAX_NUMBER,
+    LeaderCheck,
+    LeaderCheckReply,
+    LongLeaderCheck,
+    ReadReply,
+    ReadRequest,
+)
 from exdbsql.cluster.core.phases import LEADER
 from exdbsql.cluster.core.quorum import committed_index
 
@@ -118,8 +125,8 @@ class ReadService:
 
     def __init__(self, core: Core) -> None:
         self.core = core
-        self.waiting: deque[tuple[int, int, ReadRequest]] = deque()
-        """Requests with their senders, each behind the number of the first check that is sent after it arrived."""
+        self.waiting: deque[tuple[int, int, ReadRequest, int]] = deque()
+        """For each request: the number of the first check after its arrival, its sender, itself, and its lease in ms."""
         self._round = 0
         self._check_again_ms = 0
         self._confirmed: dict[int, int] = {}
@@ -133,18 +140,18 @@ class ReadService:
         c = self.core
         if c.role != LEADER or m.term != c.term:
             return
+        lease_ms = c.grants.duration_ms(sender) if 0 <= m.lease_from_ms <= MAX_NUMBER else 0
         if c.is_quorum_with(sender):
-            self._reply(sender, m)
+            self._reply(sender, m, lease_ms)
         else:
-            self.waiting.append((self._round + 1, sender, m))
+            self.waiting.append((self._round + 1, sender, m, lease_ms))
 
     def flush(self) -> None:
         """Reply to the requests that a quorum has confirmed, and start a check for the others."""
         c, waiting = self.core, self.waiting
         confirmed = committed_index(c.rule, c.configuration, [*self._confirmed.items(), (c.id, self._round + 1)])
         while waiting and waiting[0][0] <= confirmed:
-            _, sender, request = waiting.popleft()
-            self._reply(sender, request)
+            self._reply(*waiting.popleft()[1:])
         if waiting and (waiting[-1][0] > self._round or c.now >= self._check_again_ms):
             self._check()
 
@@ -152,16 +159,20 @@ class ReadService:
         c = self.core
         self._round += 1
         self._check_again_ms = c.now + c.config.heartbeat_ms + c.round_trips.voters_allowance_ms()
-        check = LeaderCheck(c.cluster, c.term, self._round, any(m.lease_from_ms >= 0 for _, _, m in self.waiting))
+        lease_ms = max(request[3] for request in self.waiting)
+        check = (
+            LongLeaderCheck(c.cluster, c.term, self._round, lease_ms)
+            if lease_ms > c.config.lease_ms
+            else LeaderCheck(c.cluster, c.term, self._round, lease_ms > 0)
+        )
         for node_id in sorted(c.configuration.ids() - c.sites.ids):
             if node_id in c.present:
                 c.send(node_id, check)
 
-    def on_check(self, sender: int, m: LeaderCheck) -> None:
+    def on_check(self, sender: int, m: LeaderCheck | LongLeaderCheck) -> None:
         c = self.core
-        if m.term == c.term:
-            if m.backs_lease:
-                c.promise.renew()
+        lease_ms = m.lease_ms if isinstance(m, LongLeaderCheck) else c.config.lease_ms * m.backs_lease
+        if m.term == c.term and c.promise.renew(lease_ms):
             c.send(sender, LeaderCheckReply(c.cluster, c.term, m.round))
 
     def on_check_reply(self, sender: int, m: LeaderCheckReply) -> None:
@@ -169,10 +180,12 @@ class ReadService:
         if c.role == LEADER and m.term == c.term and m.round <= self._round:
             self._confirmed[sender] = max(m.round, self._confirmed.get(sender, 0))
 
-    def _reply(self, to: int, m: ReadRequest) -> None:
+    def _reply(self, to: int, m: ReadRequest, lease_ms: int) -> None:
         c = self.core
         index = c.read_index()
-        lease_from_ms = m.lease_from_ms if m.lease_from_ms >= 0 and c.grants.grant(to) else -1
+        lease_from_ms = (
+            m.lease_from_ms + lease_ms - c.config.lease_ms if lease_ms and c.grants.grant(to, lease_ms) else -1
+        )
         reply = ReadReply(c.cluster, c.term, m.incarnation, m.number, index, lease_from_ms, c.configuration.log_index)
         if to == c.id:
             c.reads.on_reply(to, reply)

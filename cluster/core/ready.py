@@ -35,6 +35,8 @@ class Marker(NamedTuple):
     """Agreed to found this cluster, and has done nothing in it: no vote, no acknowledgement, no entry."""
     watermarks: tuple[Watermark, ...] = ()
     """What the disks of the nodes are known to have held; see watermarks.py."""
+    backs_long_leases: bool = False
+    """The node may have made a promise for a long lease; see leases.py."""
 
     @property
     def configuration(self) -> Configuration:

@@ -36,7 +36,7 @@ class ReplicaConfig:
         leader_timeout_ms: the silence after which a connected leader is replaced, if it exceeds `election_ms`.
         stall_ms: a node without progress for so long is stalled (R19); 0 for no health states and fixed timeouts.
         retry_ms: between repeated questions (hello, ask, join, unanswered proposals).
-        lease_ms: the duration of a read lease (R12), the same on all nodes; 0 for no leases.
+        lease_ms: the duration of a short read lease (R12), the same on all nodes; 0 for no leases.
         max_append_entries, max_append_bytes: bounds of one Append message.
         max_inflight: Append messages on the way to one node before it has answered.
         compact_entries, compact_bytes: the log keeps at most about so much of what is applied.

@@ -14,7 +14,7 @@ from exdbsql.cluster.replica.replica import Replica
 from exdbsql.schema.errors import Error, NoQuorumError
 
 LEASE_MS: Final = 200
-"""The duration of a read lease. A promise that outlasts it must end within the election timeout."""
+"""The duration of a read lease between near nodes. A promise that outlasts it must end within the election timeout."""
 
 NO_QUORUM_MS: Final = 1000
 """A node is cut off after so long without a quorum. Reset connections are back by then, or after their allowance."""

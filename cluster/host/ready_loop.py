@@ -26,6 +26,7 @@ from exdbsql.cluster.core import ready as core_ready
 from exdbsql.cluster.core.entries import Append
 from exdbsql.cluster.core.message_codec import to_wire
 from exdbsql.cluster.core.messages import Message
+from exdbsql.cluster.features import LEVEL_5_FORMS
 from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.current_reads import CurrentReads, clock_s
 from exdbsql.cluster.host.proposals import Proposals
@@ -147,6 +148,7 @@ class ReadyLoop:
         """
         if self.transport is not None:
             self.replica.core.round_trips.measured_ms = self.transport.measure_round_trips()
+            self.replica.core.grants.allows_long = self.replica.feature_level >= LEVEL_5_FORMS
             self.is_far = self.transport.round_trip_s() > FAR_S
             leading = self.replica.core.leading
             may_batch = self._disk is not None and bool(leading.progress)

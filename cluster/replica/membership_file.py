@@ -90,6 +90,8 @@ class MembershipFile:
         }
         if marker.watermarks:
             content["watermarks"] = [mark._asdict() for mark in marker.watermarks]
+        if marker.backs_long_leases:
+            content["backs_long_leases"] = True
         try:
             if not self.path.exists():
                 make_folder(self.path.parent)
@@ -129,7 +131,7 @@ def _decode(content: object) -> tuple[int, Marker]:
     cluster = int(content["cluster"], 16)
     if type(node_id) is not int or type(log_index) is not int or not 0 < cluster < 2**64:
         raise ValueError("wrong cluster, node_id or log_index")
-    marker = Marker(cluster, _members(content["members"]), log_index)
+    marker = Marker(cluster, _members(content["members"]), log_index, backs_long_leases="backs_long_leases" in content)
     if content["format"] == FORMER:
         return node_id, marker
     term, founding, outgoing = content["term"], content["founding"], content["outgoing"]

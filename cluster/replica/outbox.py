@@ -8,7 +8,7 @@ BATCH_BYTES: Final = 1 << 20
 
 FASTEST_BYTES_PER_MS: Final = 2048
 SLOWEST_BYTES_PER_MS: Final = 16
-"""The rate at which proposals are assumed to travel. It halves with each timeout, as duplicates fill a thin link."""
+"""The rate at which proposals are assumed to travel. It falls with each timeout, as duplicates fill a thin link."""
 
 
 class Outbox:
@@ -68,7 +68,7 @@ class Outbox:
         elif self._sent_up_to and unsettled and now_ms >= self._since_ms + retry_ms:
             oldest = next(iter(unsettled))
             resends = oldest <= self._stuck_at
-            rate = self._bytes_per_ms // 2 if resends else self._bytes_per_ms * 5 // 4
+            rate = self._bytes_per_ms // 4 if resends else self._bytes_per_ms * 17 // 16
             self._bytes_per_ms = min(max(rate, SLOWEST_BYTES_PER_MS), FASTEST_BYTES_PER_MS)
             self._since_ms, self._stuck_at = now_ms + self.size_bytes() // self._bytes_per_ms, oldest
         if self._sent_up_to >= self.next_number - 1 and not resends:

@@ -72,7 +72,7 @@ class Cluster(Stage):
 
 
 def forgets_promises(replica):
-    replica.core.promise._until_ms = -1
+    replica.core.promise._renewed_ms = 0
 
 
 def keeps_leases(replica):

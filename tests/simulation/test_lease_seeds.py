@@ -66,8 +66,8 @@ def overlooks_early_commits(replica):
 
 
 def promises_nothing(replica):
-    replica.core.promise.renew = lambda: None
-    replica.core.promise._until_ms = -1
+    replica.core.promise.renew = lambda lease_ms: True
+    replica.core.promise._renewed_ms = 0
 
 
 def starts_a_lease_before_its_index(replica):

@@ -32,7 +32,7 @@ MESSAGES = table(
         FROM_SITE: "Ask AppendReply HeartbeatReply SnapshotReply SnapshotRequest Propose Join ReadRequest",
         TO_SITE: "Answer Append GuardedAppend Heartbeat SnapshotChunk JoinRefused ReadReply Outcomes HealthReport",
         NEITHER: """PreVote PreVoteReply VoteRequest Vote ConfirmRequest Confirmation TimeoutNow Leave Found FoundReply
-            Watermarks KnownQuorum LeaderCheck LeaderCheckReply""",
+            Watermarks KnownQuorum LeaderCheck LongLeaderCheck LeaderCheckReply""",
     }
 )
 FRAMES = table(

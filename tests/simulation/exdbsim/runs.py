@@ -20,6 +20,7 @@ from exdbsim.column_world import ColumnWorld
 from exdbsim.confined_star import ConfinedStar
 from exdbsim.counting import Counting
 from exdbsim.definition_machine import DefinitionMachine, RoleMachine
+from exdbsim.distances import FarLeases
 from exdbsim.durable_exchanges import DurableExchanges
 from exdbsim.engine_machine import EngineMachine
 from exdbsim.evictions import CascadeWorld, EvictionWorld
@@ -92,6 +93,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "engine-disks": lambda seed, trace: World(seed, trace=trace, machine=EngineMachine, disks=True),
     "reads": lambda seed, trace: Reads(seed, trace=trace),
     "leases": lambda seed, trace: Leases(seed, trace=trace),
+    "farleases": lambda seed, trace: FarLeases(seed, trace=trace),
     "confinedstar": lambda seed, trace: ConfinedStar(seed, trace=trace),
     "star": lambda seed, trace: Star(seed, trace=trace),
     "wildclocks": lambda seed, trace: WildClocks(seed, trace=trace),
