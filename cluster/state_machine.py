@@ -2,7 +2,7 @@
 
 The cluster treats commands and rows as opaque. :class:`StateMachine` applies the commands of the replicated log.
 :class:`ExchangeStore` holds the rows of DISTRIBUTED tables. Tests implement both with small models.
-:class:`SequenceStore` lets the leader give out the values of sequences.
+:class:`SequenceStore` lets the leader give out the values of sequences. :class:`TablesWritten` describes a command.
 """
 
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
@@ -78,6 +78,13 @@ class StateMachine(Protocol):
 
         `sides`: where the two are, in words.
         """
+
+
+class TablesWritten(Protocol):
+    """Lets a current read pass the commands that it cannot see (R12). Any thread may call."""
+
+    def __call__(self, command: bytes, /) -> Collection[int] | None:
+        """The ids of the tables whose rows a command may change, or None if it may change more, such as a definition."""
 
 
 Position = tuple[int, int | None]

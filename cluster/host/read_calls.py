@@ -1,7 +1,10 @@
 """Current reads as application threads and fibers use them. No call here blocks."""
 
+from collections.abc import Collection
+
 from exdbsql.cluster.host.current_reads import clock_s
 from exdbsql.cluster.host.listener import Listener
+from exdbsql.cluster.replica.unapplied import UnappliedWrites
 from exdbsql.cluster.threads.request_queue import Call, Request
 from exdbsql.schema.errors import ClusterStoppedError, NoQuorumError
 
@@ -30,6 +33,10 @@ class ReadCalls:
     def is_current(self) -> bool:
         """Whether the node's lease shows that a read need not wait. The call keeps the node asking for leases."""
         return self._listener.runtime.replica.core.lease.is_current(int(clock_s() * 1000))
+
+    def is_current_for(self, tables: Collection[int], unapplied: UnappliedWrites) -> bool:
+        """Like `is_current`, for a read of only the definitions and the tables with these ids."""
+        return unapplied.is_current_for(self._listener.runtime.replica.core, tables, int(clock_s() * 1000))
 
     def begin(self, *, by_lease: bool) -> Call:
         """Return a call that gets None when the node is current, or else an error."""

@@ -21,6 +21,7 @@ from exdbsql.engine.query.codegen.disk_reads import scanned_stores
 from exdbsql.engine.query.codegen.function import compile_on_demand, compile_statement, compile_stream
 from exdbsql.engine.query.codegen.partition_locks import LocksOf, partition_locks
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_binding, compile_read
+from exdbsql.engine.query.footprint import footprint
 from exdbsql.engine.query.functions.output_forms import with_output_forms
 from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.ir.expressions import Call, Exists, HasMatch, InArray, InList, InSubquery
@@ -131,6 +132,7 @@ def compile_source(source: Source, catalog: Catalog, states: NameStates, planner
         writes=bool(bound.changes or locked_tables(context) or calls_volatile),
         calls_routines=bool(routines) or uses_system_tables or bound.has_triggers,
         volatile_functions=Lazy(lambda: volatile_functions(evaluated_parts(bound))),
+        footprint=partial(footprint, bound, tuple(context.tables)),
         calls_volatile=calls_volatile,
         procedure=context.procedure,
         tables=tuple(table.name for table in with_partitions(database.dictionary, context.tables.values())),

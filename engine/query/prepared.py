@@ -105,6 +105,7 @@ class PreparedStatement:
         sequence_demand: for a short change, the number of values that it takes, by sequence.
         is_restartable: whether it is a query that never blocks, and can be abandoned and run again.
         volatile_functions: the names of the functions that may act, or read the clock or a sequence.
+        footprint: finds the tables that can affect it (:mod:`.footprint`), for a dictionary under which it is valid.
         calls_routines: whether it calls a routine of the dictionary.
         calls_volatile: whether one of these is volatile. It then `writes`, although `written_table` may be None.
         procedure: for CALL, the procedure. The statement returns one row with the values of its inputs.
@@ -148,6 +149,7 @@ class PreparedStatement:
     sequence_demand: Lazy[dict[SequenceDefinition, int]] = field(repr=False, default_factory=Lazy)
     is_short: Lazy[bool] = field(repr=False, default_factory=Lazy)
     volatile_functions: Lazy[frozenset[str]] = field(repr=False, default_factory=Lazy)
+    footprint: Callable[[Dictionary], frozenset[int] | None] = field(repr=False, default=lambda dictionary: None)
     size_bytes: int = 0
     calls_routines: bool = False
     calls_volatile: bool = False

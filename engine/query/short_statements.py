@@ -109,7 +109,7 @@ def is_short(bound: BoundStatement, dictionary: Dictionary) -> bool:
     change = bound.change
     if change is None:
         return bound.query is not None and has_few_rows(bound.query, dictionary) and _is_quick(bound.query)
-    if not isinstance(change, (Insert, Update, Delete)) or _is_referred_to(change, dictionary):
+    if not isinstance(change, (Insert, Update, Delete)) or is_referred_to(change, dictionary):
         return False
     parts = tuple(_expressions(change, dictionary))
     return has_few_rows(parts, dictionary) and _is_quick(parts, dictionary)
@@ -237,7 +237,7 @@ def _expressions(change: Insert | Update | Delete, dictionary: Dictionary) -> It
         yield from change.new_row
 
 
-def _is_referred_to(change: Insert | Update | Delete, dictionary: Dictionary) -> bool:
+def is_referred_to(change: Insert | Update | Delete, dictionary: Dictionary) -> bool:
     """Whether rows of other tables, however many, may have to be looked at, or to follow, because a key goes."""
     if isinstance(change, Insert) and (change.conflict is None or change.conflict.new_row is None):
         return False

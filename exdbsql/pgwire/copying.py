@@ -52,7 +52,7 @@ class Copying:
             return None
         session.block.check_not_failed()
         if session.consistency.catches_up:
-            session.consistency.before_planning(text)
+            session.consistency.before_utility(text)
         copy = resolved_statement(copy, session.names)
         assert isinstance(copy, Copy)
         copy = copy.with_default_encoding(self._output.encoding)

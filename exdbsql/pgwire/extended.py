@@ -5,7 +5,6 @@ from functools import partial
 from time import perf_counter
 from typing import Final
 
-from exdbsql.commands.definition_use import uses_definitions
 from exdbsql.common.binary_values import decode_text
 from exdbsql.common.result import Shape
 from exdbsql.pgwire import backend, frontend
@@ -49,7 +48,7 @@ class ExtendedProtocol:
         text = decode_text(sql, output.encoding) if statement is None else statement.text
         session.timer.started, session.pipeline.last_query = perf_counter(), text  # for pg_stat_activity, if it waits
         if session.consistency.catches_up:
-            self._catch_up(text)
+            session.consistency.before_planning(text)
         if statement is not None and statement.plan is not None:
             session.pipeline.lock_weakly(statement.plan.table_locks)  # the description must hold until it has run
         if statement is None or not statement.is_current(session):
@@ -177,7 +176,7 @@ class ExtendedProtocol:
         return portal_of(cursors[key])
 
     def _statement(self, name: bytes) -> ParsedStatement:
-        """The statement of that name. The node has caught up for it."""
+        """The statement of that name. The node's definitions are current for it."""
         session, statement = self._session, self.statement
         if name or statement is None:
             key = name.decode() if name.isascii() else decode_text(name, self._output.encoding)
@@ -187,21 +186,12 @@ class ExtendedProtocol:
                 raise ProgrammingError(f"{what} does not exist", sqlstate=states.UNDEFINED_PREPARED_STATEMENT)
             if type(prepared) is not NamedStatement:
                 if session.consistency.catches_up:
-                    self._catch_up(prepared.text)
+                    session.consistency.before_planning(prepared.text)
                 return self._executor.offload_statement(partial(from_sql, session, prepared))
             statement = prepared.statement
         if session.consistency.catches_up and statement.word not in _BLOCK_CONTROL:
-            self._catch_up(statement.text, is_planned=statement.plan is not None)
+            session.consistency.before_planning(statement.text, is_planned=statement.plan is not None)
         return statement
-
-    def _catch_up(self, sql: str, *, is_planned: bool = False) -> None:
-        """Make the node current before a message uses definitions. The next statement then need not."""
-        consistency = self._session.consistency
-        if consistency.is_ahead or consistency.is_current_by_lease():
-            consistency.is_ahead = True
-        elif is_planned or uses_definitions(sql):
-            consistency.catch_up()
-            consistency.is_ahead = True
 
     def _shape(self, statement: Statement) -> Shape:
         if statement.word in DESCRIBED_LATE:

@@ -75,7 +75,7 @@ class MessageHandler:
         """Execute the messages that `data` completes. Return the output that is due and has not been sent."""
         output = self._output
         commit_ids.current.set(None)
-        self.session.consistency.is_ahead = False
+        self.session.consistency.note_arrival()
         messages = self._reader.feed(data)
         ahead = runs_ahead(messages) if self._in_cluster and len(messages) > _ONE_RUN else {}
         for at, (kind, body, following) in enumerate(messages):

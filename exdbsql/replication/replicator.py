@@ -37,6 +37,7 @@ from exdbsql.cluster.features import (
 from exdbsql.cluster.host.node import COMMAND_LIMIT, too_large
 from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
+from exdbsql.cluster.replica.unapplied import UnappliedWrites
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.state_machine import transaction_id as proposal_id
 from exdbsql.cluster.threads.fibers import Fibers, holding, within_statement
@@ -77,6 +78,7 @@ from exdbsql.replication.state_machine import (
     ReplicatedStateMachine,
     closing_command,
     staged_command,
+    tables_written,
     transaction_command,
     with_notifications,
 )
@@ -163,6 +165,7 @@ class Replication:
         self._kept = KeptTables(engine)
         self._recovery = InDoubtRecovery(engine, self._kept, self._prepared, storage)
         self.log = ReplicatedStateMachine(engine, node_id, self._prepared, self._kept, storage)
+        self.unapplied = UnappliedWrites(tables_written)
         self.log.bound_chunks(max_rows, max_bytes)
         self.log.stop_serving = self.diverged
         self._stages = StageSender(self.log)

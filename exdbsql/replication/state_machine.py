@@ -86,6 +86,7 @@ _STAGED: Final = "staged"
 _NOTIFY: Final = "notify"
 _NOTIFY_HEAD: Final = b"\x95" + codec.pack(_NOTIFY)
 _BRIEF_KINDS: Final = tuple(map(codec.pack, (*logged_sequences.KINDS, *system_commands.KINDS)))
+_RESERVING_HEADS: Final = b"\x93" + codec.pack(logged_sequences.TAKE), b"\x95" + codec.pack(logged_sequences.RETURN)
 _MAX_SNAPSHOT_BYTES: Final = 1024 * 1024
 
 
@@ -542,6 +543,20 @@ def _ddl_of(prepared: PreparedCommit, builds: Builds | None) -> bytes:
         return b""
     assert prepared.definitions.resolved is not None
     return without_parts(prepared.definitions.resolved, {} if builds is None else builds.ahead).to_bytes()
+
+
+def tables_written(command: bytes) -> list[int] | None:
+    """The :class:`~exdbsql.cluster.state_machine.TablesWritten` of these commands.
+
+    A reservation of sequence values writes no table, and ``nextval`` does not depend on when it is applied.
+    """
+    _, command = split_event_key(command)
+    with suppress(ProtocolError):
+        if command.startswith(OWN_PART):
+            command = command_in(command)
+        if command.startswith(_TRANSACTION):
+            return [table.table_id for table in WriteSet.from_bytes(command[_HEAD_BYTES:]).tables]
+    return [] if command.startswith(_RESERVING_HEADS) else None
 
 
 def has_verifier(command: bytes) -> bool:

@@ -147,6 +147,8 @@ class Pipeline:
         self._timer.started = started = perf_counter()
         while not isinstance(found := self._plans.prepare(sql, parameters), PlannedStatement):
             self.running_tables = frozenset()
+            if self._consistency.has_only_definitions:
+                self._consistency.before_utility(sql)
             with suppress(DefinitionsChanged):
                 return self._timer.finish_utility(sql, started, self._utilities.run(sql, found, parameters))
         self._timer.planned_at = perf_counter()
@@ -183,7 +185,7 @@ class Pipeline:
                 locks.lock_weakly(wanted)
         if self._in_cluster:
             if self._consistency.catches_up:
-                self._consistency.before_snapshot(uses_replicated=planned.uses_replicated)
+                self._consistency.before_snapshot(planned.uses_replicated, planned)
             elif self._consistency.lags and planned.writes_replicated and locks.queued_by is None:
                 self._consistency.before_replicated_write()
         is_behind = (

@@ -157,7 +157,7 @@ class Session:
         self.notifications = locks.notifications
         self.notifications.pid, self.notifications.in_transaction = self.pid, lambda: block.is_open
         locks.end_session = self.terminate
-        self.settings.changed, locks.on_wait = self._apply_settings, timer.note_wait
+        self.settings.changed, locks.on_wait = self._apply_settings, self._note_lock_wait
 
         # The methods that a part implements are bound here, which saves a call.
         self.run, self.run_many, self.run_batch = pipeline.run, pipeline.run_many, pipeline.run_batch
@@ -463,7 +463,7 @@ class Session:
     def _begin_copy(self, kind: Callable[["Session", Copy], T], sql: str) -> T:
         self.pipeline.last_query, self.timer.started = sql, perf_counter()
         if self.consistency.catches_up:
-            self.consistency.before_planning(sql)
+            self.consistency.before_utility(sql)
         statement = self.plans.prepare(sql)
         if not isinstance(statement, Copy) or statement.file is not None:
             raise InterfaceError("a stream requires COPY ... FROM STDIN or COPY ... TO STDOUT")
@@ -473,6 +473,10 @@ class Session:
         except BaseException:
             self.block.fail()
             raise
+
+    def _note_lock_wait(self) -> None:
+        self.timer.note_wait()
+        self.consistency.is_ahead = False
 
     def _apply_settings(self) -> None:
         """Put the settings into force."""

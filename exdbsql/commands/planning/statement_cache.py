@@ -8,6 +8,7 @@ A `CacheBudget` bounds the bytes of both caches.
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from sys import getsizeof
 from typing import Any, Final
 from weakref import WeakValueDictionary
@@ -28,6 +29,7 @@ from exdbsql.engine.query.bound.creation import with_bound_definitions
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
 from exdbsql.engine.query.functions.output_forms import with_output_forms
 from exdbsql.engine.query.functions.user_functions import UserFunctions
+from exdbsql.engine.query.lazy import Lazy
 from exdbsql.engine.query.prepare import Bound, Planner, PreparedStatement
 from exdbsql.engine.query.runtime.spilling.row_file import buffered
 from exdbsql.engine.query.runtime.spilling.work_area import work_area
@@ -98,6 +100,7 @@ class PlannedStatement:
         changes_rows: whether it changes or locks rows itself.
         is_call: whether it is CALL or DO.
         tables: names of the tables that it touches.
+        footprint: the ids of all tables that can affect it, or None if they are unknown.
         uses_replicated: whether it touches a replicated table.
         writes_replicated: whether it changes one.
         may_change_node_local: whether it changes or locks LOCAL or DISTRIBUTED rows, or writes only through routines.
@@ -111,6 +114,7 @@ class PlannedStatement:
         "bind",
         "changes_rows",
         "dictionary",
+        "footprint",
         "gives_rows",
         "is_call",
         "is_short",
@@ -152,6 +156,7 @@ class PlannedStatement:
         self.gives_rows = columns is not None
         self.writes = statement.writes
         self.tables = frozenset(statement.tables)
+        self.footprint = Lazy(None if statement.calls_routines else partial(statement.footprint, dictionary))
         self.uses_replicated = TableKind.REPLICATED in statement.kinds
         written = statement.written_table
         self.changes_rows = written is not None

@@ -228,7 +228,8 @@ class NestedPlan:
                     self._session.pipeline.lock_weakly(wanted)
             if follows:
                 if self._consistency.catches_up and not (self._only_inserts and locks.waits):
-                    self._consistency.before_snapshot(uses_replicated=planned.uses_replicated)
+                    is_own = self._stack.top.is_volatile  # The statements of other routines share a snapshot.
+                    self._consistency.before_snapshot(planned.uses_replicated, planned if is_own else None)
                 elif self._consistency.lags and planned.writes_replicated and not self._only_inserts:
                     self._consistency.before_replicated_write()
                 if txn.snapshot != self._engine.head[0]:

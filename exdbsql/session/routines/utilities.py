@@ -130,7 +130,7 @@ class NestedUtility:
     def _run(self, values: tuple[Any, ...]) -> Answer:
         host, session = self._host, self._host.session
         if session.consistency.catches_up:
-            session.consistency.before_planning(self.sql)
+            session.consistency.before_utility(self.sql)
         if self._query is None:
             statement = cast(Control | DdlText, session.plans.prepare(self.sql))
         else:

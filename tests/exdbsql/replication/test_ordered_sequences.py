@@ -513,7 +513,7 @@ def test_deferred_triggers_wait_for_a_busy_lock(cons):
 
 def test_only_the_statements_of_a_routine_that_read_catch_up(cons, monkeypatch):
     checks, check = [], Consistency.before_snapshot
-    monkeypatch.setattr(Consistency, "before_snapshot", lambda self, **given: checks.append(check(self, **given)))
+    monkeypatch.setattr(Consistency, "before_snapshot", lambda *given, **named: checks.append(check(*given, **named)))
     loop = "DO $$ BEGIN FOR i IN 1..200 LOOP INSERT INTO item (name) VALUES ({}); END LOOP; END $$"
     run(cons[0], "BEGIN ISOLATION LEVEL READ COMMITTED")
     run(cons[0], loop.format("i"))
