@@ -133,8 +133,10 @@ class Judge:
         progress, report = c.leading.progress[node_id], c.health.reports.get(node_id)
         if c.now > progress.heard_ms + c.config.stall_ms + c.health.pause_ms + c.health.saves.series_ms:
             return STALLED
-        if node_id in self._returning or c.health.is_excluded(node_id):
+        if c.health.is_excluded(node_id):
             is_behind = progress.match < self._commit_of_age(CAUGHT_UP_MS)
+        elif node_id in self._returning:  # An exclusion would cost a far node its locks after each reconnection.
+            is_behind = progress.match < self._commit_of_age(CAUGHT_UP_MS + c.round_trips.allowance_ms(node_id))
         else:  # A node that cannot be told of its exclusion would go on trusting its advisory locks.
             is_behind = node_id in c.health.peers and progress.match < self._commit_of_age(2 * c.config.stall_ms)
         if progress.match and not is_behind:

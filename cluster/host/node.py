@@ -22,6 +22,7 @@ from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.confinement import Confinement
 from exdbsql.cluster.core.health_states import DAMAGED, FULL, HEALTHY, STALLED
 from exdbsql.cluster.core.ready import Saved
+from exdbsql.cluster.core.round_trips import RoundTrips
 from exdbsql.cluster.host.attachment import Attachment, refuse_another_cluster
 from exdbsql.cluster.host.barrier import BarrierCall
 from exdbsql.cluster.host.current_reads import clock_s
@@ -723,6 +724,11 @@ class ClusterNode:
     def member_progress(self) -> MemberProgress:
         """What the members report to each other."""
         return self._runtime.progress
+
+    @property
+    def round_trips(self) -> RoundTrips:
+        """The round trips to the other nodes."""
+        return self._runtime.replica.core.round_trips
 
     def progress_of(self, node_id: int) -> Progress:
         """A member's version and lag. A node that has left its cluster knows no lag."""

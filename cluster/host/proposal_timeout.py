@@ -32,7 +32,8 @@ class ProposalTimeout:
         """The quorum was lost, or is back."""
         self._quorum_changes += 1
         if not has_quorum:
-            self._ready_loop.call_later(GRACE_S, self._give_up_without_quorum, self._quorum_changes)
+            allowance_s = self._ready_loop.replica.core.round_trips.voters_allowance_ms() / 1000
+            self._ready_loop.call_later(GRACE_S + allowance_s, self._give_up_without_quorum, self._quorum_changes)
 
     def _give_up_without_quorum(self, loss: int) -> None:
         """The quorum was lost so long ago. One that came back, and was lost again, has its time from then on."""

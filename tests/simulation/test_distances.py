@@ -4,19 +4,21 @@ from collections import Counter
 
 import pytest
 
-from exdbsim.distances import Bytes, Regions
+from exdbsim.distances import Bytes, LockingRegions, Regions
 from exdbsql.cluster.core.entries import Append, Propose
 from exdbsql.cluster.core.messages import LeaderCheck, LongLeaderCheck, ReadRequest, SnapshotChunk
 from exdbsql.cluster.core.progress import MAX_RESEND_HEARTBEATS, RESEND_BYTES, SMALL_BYTES
 from exdbsql.cluster.core.round_trips import MAX_WINDOWS
+from exdbsql.cluster.locks.table import LockRequest
+from exdbsql.schema.isolation.lock_modes import EXCLUSIVE
 
 MEASURES = pytest.mark.parametrize("measures", [True, False], ids=["measured", "unmeasured"])
 MB = 1_000_000
 
 
-def far_cluster(round_trips_ms, measures=True, **settings):
+def far_cluster(round_trips_ms, measures=True, kind=Regions, **settings):
     """Node 0 leads. A cluster that does not measure still forms as one that does."""
-    world = Regions(round_trips_ms, **settings).led_by(0)
+    world = kind(round_trips_ms, **settings).led_by(0)
     if not measures:
         world.measures = False
         for node in world.nodes:
@@ -186,6 +188,53 @@ def test_a_far_reader_does_not_delay_commits(measures):
     world.nodes[2].replica.begin_read("read")
     world.turn(world.nodes[2])
     assert world.time_until(lambda: world.core(2).reads.finished) == 100
+
+
+# ---- locks ----
+
+
+def locked_by_node_2(round_trip_ms, measures):
+    world, outcomes = far_cluster([2, 2, round_trip_ms], measures, LockingRegions), []
+    world.packets.clear()
+    request = LockRequest((2, 1), ("row", 1), {1}, EXCLUSIVE)
+    request.notify = outcomes.append
+    world.hosts[2].service.client.acquire(request)
+    world.time_until(lambda: outcomes)
+    return world
+
+
+def is_locked(world):
+    return any(world.hosts[world.leader().id].service.server.table.held())
+
+
+@MEASURES
+def test_lock_messages_are_sent_once(measures):
+    world = locked_by_node_2(300, measures)
+    world.wait(3000)
+    assert ({count for (_, _, number), count in world.packets.items() if number} == {1}) == measures
+
+
+@pytest.mark.parametrize(("changes_leader", "absence_ms"), [(False, 1700), (True, 1200)])
+@pytest.mark.parametrize("round_trip_ms", [2, 300])
+def test_only_a_far_node_gets_more_time_to_connect_again(round_trip_ms, changes_leader, absence_ms):
+    world = locked_by_node_2(round_trip_ms, measures=True)
+    for node_id in (0, 1):
+        world.core(node_id).disconnected(2)
+    if changes_leader:
+        world.nodes[0].replica.transfer_leadership(1)
+    for _ in range(absence_ms // 100):
+        world.submit(1)
+        world.wait(100)
+    for node_id in (0, 1):
+        world.nodes[node_id].replica.peer_connected(2, world.nodes[2].incarnation)
+    world.wait(3000)
+    assert world.leader().id == changes_leader and is_locked(world) == (round_trip_ms == 300)
+
+
+def test_a_far_node_that_stays_away_loses_its_locks():
+    world = locked_by_node_2(300, measures=True)
+    world.core(0).disconnected(2)
+    assert 2000 <= world.time_until(lambda: not is_locked(world)) <= 2200
 
 
 # ---- elections and bootstraps ----

@@ -49,8 +49,6 @@ _ADVISORY_MODES: Final = (modes.SHARE_LOCK, modes.EXCLUSIVE_LOCK)
 
 _SLOTS: Final = (modes.ADVISORY, "", "replication slots")
 
-_QUORUM_POLLS: Final = round(RECONNECT_S / POLL_S)
-
 FIRST_EXCLUSION_S: Final = 0.05
 LONGEST_EXCLUSION_S: Final = 1.0
 """How long `exclude_writers` lets new writers queue, in its first attempt and at most."""
@@ -264,16 +262,17 @@ class SessionCoordination(SessionLocks):
                 raise self.locked(f"table {' or '.join(store.name for store in stores)}", stores[0].name, began)
 
     def require_quorum(self) -> None:
-        """Like `Database.require_quorum`. A lock holder first waits up to `RECONNECT_S` for the quorum."""
-        polls = 0 if self.epoch is None else _QUORUM_POLLS
+        """Like `Database.require_quorum`. A lock holder first waits for as long as it could keep its locks."""
+        polls = 0
         while (replication := self.database.replication) is not None:
             try:
                 replication.require_quorum()
                 return
             except NoQuorumError:
-                if not polls:
+                allowance_s = replication.node.round_trips.voters_allowance_ms() / 1000
+                if self.epoch is None or polls >= round((RECONNECT_S + allowance_s) / POLL_S):
                     raise
-                polls -= 1
+                polls += 1
                 self.pause()
 
     def _need_leader(self) -> None:

@@ -3,6 +3,7 @@
 from collections import Counter, defaultdict
 from functools import partial
 
+from exdbsim.lock_world import SimulatedHost
 from exdbsim.machine import Model
 from exdbsim.reads import Leases
 from exdbsim.timed_hosts import HEALTH
@@ -162,6 +163,41 @@ class Regions(World):
         self._free_at[sender, to, is_bulk] = leaves_at
         delay_ms = leaves_at - self.now + self.round_trip_ms(sender, to) // 2
         self.at(delay_ms, partial(self.deliver, sender, to, message))
+
+
+class LockingRegions(Regions):
+    """Also runs the lock protocol. `packets` counts the packets by sender, receiver and number."""
+
+    def __init__(self, *arguments, **options):
+        self.hosts, self.packets = {}, Counter()
+        super().__init__(*arguments, **options)
+
+    def equip(self, node):
+        super().equip(node)
+        self.hosts[node.id] = SimulatedHost(self, node)
+        self.at(100, partial(self.tick_locks, node))
+
+    def tick_locks(self, node):
+        self.hosts[node.id].service.tick()
+        self.turn(node)
+        self.at(100, partial(self.tick_locks, node))
+
+    def turn(self, node):
+        super().turn(node)
+        self.hosts[node.id].follow()
+        self.hosts[node.id].service.flush()
+        super().turn(node)
+
+    def peers_of(self, node):
+        return list(node.replica.core.present)
+
+    def post_lock_frame(self, sender, to, frame):
+        self.packets[sender.id, to, frame[-2]] += 1
+        self.at(self.round_trip_ms(sender.id, to) // 2, partial(self.receive_lock_frame, sender.id, to, frame))
+
+    def receive_lock_frame(self, sender, to, frame):
+        self.hosts[to].service.receive(sender, frame[1:])
+        self.turn(self.nodes[to])
 
 
 def size_of(message):
