@@ -119,6 +119,7 @@ class _StatusCollector(Collector):
         add("member_rank", member.rank, "The member's voting weight.")
         add("member_lag_entries", member.lag_entries, "Committed log entries that the member has not applied.")
         add("member_lag_seconds", member.lag_s, "The age of the oldest entry that the member has not applied.")
+        add("member_round_trip_seconds", member.round_trip_s, "The network round trip to the member.")
 
     def _backup(self, backup: ScheduleStatus) -> None:
         add = self._add

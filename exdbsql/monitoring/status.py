@@ -256,11 +256,13 @@ def cluster_status(node: ClusterNode) -> ClusterStatus:
     """The cluster as a node sees it."""
     report, state, info = node.quorum_report(), node.cluster_state(), node.info()
     health = {**node.status().health, node.node_id: node.health()}
+    round_trips_s = {node.node_id: 0.0} | {one: round(ms / 1000, 6) for one, ms in node.round_trips.measured_ms.items()}
     members = tuple(
         MemberStatus(
             *(one.node_id, one.addr, one.qrank, one.state, one.is_leader, one.is_self, one.counts, one.silent_s),
             *node.progress_of(one.node_id),
             health.get(one.node_id) if one.state == "active" else None,
+            round_trips_s.get(one.node_id) if one.state == "active" else None,
         )
         for one in report.members
     )

@@ -17,6 +17,7 @@ class MemberStatus:
         applied: the last log position that it is known to have applied.
         lag_entries, lag_s: the number of committed entries after that position, and the age of the oldest.
         health: the state of an active member, such as "healthy" or "stalled".
+        round_trip_s: the least time that an active member took to answer one of the last five pings.
     """
 
     node_id: int
@@ -32,6 +33,7 @@ class MemberStatus:
     lag_entries: int | None
     lag_s: float | None
     health: str | None = None
+    round_trip_s: float | None = None
 
 
 @lazy_dataclass(frozen=True)

@@ -118,7 +118,7 @@ def _member(member: Document) -> Document:
         "rank not counted": member["state"] == "active" and not member["counts"],
         f"silent for {member['silent_s']:.0f} s": member["silent_s"],
     }
-    lag = member["lag_entries"]
+    lag, round_trip_s = member["lag_entries"], member.get("round_trip_s")  # an earlier version lacks the field
     return {
         "node": member["node_id"],
         "address": member["address"],
@@ -127,6 +127,7 @@ def _member(member: Document) -> Document:
         "version": member["version"],
         "applied": member["applied"],
         "lag": lag and f"{lag} {'entry' if lag == 1 else 'entries'}, {member['lag_s']:.1f} s",
+        "round trip": None if round_trip_s is None else f"{1000 * round_trip_s:.1f} ms",
     }
 
 

@@ -94,6 +94,7 @@ def test_readiness_follows_the_quorum(tmp_path):
             cluster.kill(node)
         eventually(lambda: readiness(url) == "not ready: no quorum")
         eventually(lambda: metric(url, "member_up") == [1, 0, 0])
+        assert metric(url, "member_round_trip_seconds") == [0]
         assert get(url + "health").status == 200
         assert cluster.terminate(0) == 0
     finally:

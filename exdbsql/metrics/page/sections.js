@@ -4,7 +4,7 @@ import { UNKNOWN, badge, bytes, capitalized, count, duration, element, muted, nu
 
 const KINDS = ["replicated", "distributed", "local"];
 const NODE_COLUMNS = {
-  Node: "", State: "", Address: "", Version: "", Rank: "number", Applied: "number", Lag: "number",
+  Node: "", State: "", Address: "", Version: "", Rank: "number", Applied: "number", Lag: "number", "Round trip": "number",
 };
 const SITE_COLUMNS = {
   Site: "", State: "", "Last success": "", Backlog: "number", Quarantined: "number", Error: "wrap",
@@ -97,7 +97,7 @@ function row(columns, values) {
 }
 
 function memberRow(member) {
-  const { lag_entries, lag_s } = member;
+  const { lag_entries, lag_s, round_trip_s } = member;
   return row(NODE_COLUMNS, [
     [element("b", "", `Node ${member.node_id}`), muted(member.is_self ? " this node" : "")],
     [memberState(member), " ", member.is_leader ? badge("leader", "Leader") : ""],
@@ -106,6 +106,7 @@ function memberRow(member) {
     number(member.rank),
     number(member.applied),
     lag_entries ? `${count(lag_entries, "entry", "entries")}, ${duration(lag_s)}` : number(lag_entries),
+    round_trip_s === null ? UNKNOWN : `${(1000 * round_trip_s).toFixed(1)} ms`,
   ]);
 }
 

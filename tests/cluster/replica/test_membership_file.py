@@ -11,7 +11,7 @@ from exdbsql.schema.errors import ClusterError
 
 MARKER = Marker(0xC0FFEE, (Member(0, "127.0.0.1:2010", 1), Member(1, "127.0.0.1:2020", 0)), 7, 3)
 """Of a quiet cluster."""
-CHANGING = MARKER._replace(outgoing=MARKER.members[:1], lineage=(5, 2**64 - 1))
+CHANGING = MARKER._replace(outgoing=MARKER.members[:1], lineage=(5, 2**64 - 1), backs_long_leases=True)
 
 
 def test_written_read_replaced_removed(tmp_path: Path) -> None:

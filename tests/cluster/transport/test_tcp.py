@@ -2,6 +2,7 @@
 
 import asyncio
 import socket
+import time
 from collections.abc import Awaitable, Callable
 from typing import Any
 
@@ -12,6 +13,7 @@ from exdbsql.cluster.parameters import TcpParameters
 from exdbsql.cluster.transport.discover import ask_who_is_there, discover
 from exdbsql.cluster.transport.frames import CONTROL, MEMBERS
 from exdbsql.cluster.transport.handshake import PROTOCOL_VERSION, Hello, Refusal, judge
+from exdbsql.cluster.transport.link import SAMPLES
 from exdbsql.cluster.transport.tcp import TcpTransport
 from exdbsql.cluster.transport.wire import Frame, encode_frame
 from exdbsql.schema.errors import ClusterError, ProtocolError
@@ -350,3 +352,36 @@ def test_discovery_of_nobody_and_of_somebody_else() -> None:
         with pytest.raises(ClusterError, match="no node answers"):
             discover(f"127.0.0.1:{port}", timeout_ms=50)
         silent.accept()[0].close()
+
+
+def test_the_round_trip_is_the_least_of_the_last_pings(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The links' clock moves only while a ping is on its way."""
+    now = [time.monotonic()]
+
+    async def scenario(start: Callable[..., Awaitable[Owner]], ports: list[int]) -> None:
+        a, b = await start(0, keepAliveTime=1_000_000), await start(1, keepAliveTime=1_000_000)
+        a.transport.connect_to(1, b.addr)
+        await until(lambda: a.transport.is_up(1))
+        link = a.transport._control_link(a.transport._peers[1])
+        monkeypatch.setattr("exdbsql.cluster.transport.link.monotonic", lambda: now[0])
+
+        async def measure(*steps_ms: int) -> dict[int, float]:
+            """Send a ping before each step. All are answered after the last one. Return the previous result."""
+            results = []
+            for step_ms in steps_ms:
+                results.append(a.transport.measure_round_trips())
+                now[0] += step_ms / 1000
+            await until(lambda: link.last_pong == link._pings)
+            return results[0]
+
+        assert await measure(100) == {}
+        for _ in range(SAMPLES):
+            assert await measure(900) == {1: pytest.approx(100)}, "late answers count only if all are late"
+        assert await measure(100, 100, 100) == {1: pytest.approx(900)}
+        assert await measure(500) == {1: pytest.approx(100)}, "each answer belongs to its own ping"
+        assert not a.transport.are_peers_near()
+        await b.transport.close()
+        await until(lambda: not a.transport.is_up(1))
+        assert a.transport.measure_round_trips() == {}
+
+    play(scenario)

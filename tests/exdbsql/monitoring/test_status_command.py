@@ -92,6 +92,7 @@ def test_a_cluster_with_a_released_member(tmp_path):
             cluster.wait_ready(node)
         eventually(lambda: members(0, "lag_entries") == members(1, "lag_entries") == [0, 0, 0])
         assert members(0, "version") == members(1, "version") == [VERSION, VERSION, LATEST_VERSION]
+        eventually(lambda: [*map(bool, members(1, "round_trip_s"))] == [True, False, True])
 
         cluster.pause(2)
         eventually(lambda: any(members(1, "is_leader")[:2]))
@@ -106,6 +107,8 @@ def test_a_cluster_with_a_released_member(tmp_path):
         cluster.kill(0)
         cluster.kill(2)
         eventually(lambda: members(1, "state") == ["offline", "active", "offline"])
+        assert members(1, "round_trip_s") == [None, 0, None]
+        assert "0.0 ms" in run(cluster.address(1)).stdout
         assert "NO, ranks present 1 of 3" in run(cluster.address(1)).stdout
         assert not read(cluster.address(1))["ready"]
         records = [json.loads(line) for line in cluster.log(1, 10_000).splitlines()]
