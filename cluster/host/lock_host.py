@@ -6,12 +6,13 @@ from contextlib import suppress
 from typing import Any
 
 from exdbsql.cluster.core.entries import COMMAND, Proposal
-from exdbsql.cluster.features import LOCK_EPOCHS
+from exdbsql.cluster.features import LEVEL_5_FORMS, LOCK_EPOCHS
 from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.host.ready_loop import ReadyLoop
 from exdbsql.cluster.host.sequence_host import NodeSequenceHost
 from exdbsql.cluster.locks.channel import Message
 from exdbsql.cluster.locks.client import CommitLocks
+from exdbsql.cluster.locks.loans import FAR_MS
 from exdbsql.cluster.locks.sequences import SequenceServer
 from exdbsql.cluster.locks.service import LockService
 from exdbsql.cluster.locks.weak import WeakLocks
@@ -102,6 +103,18 @@ class NodeLockHost:
     def has_epochs(self) -> bool:
         """Whether the log records the ends of lock epochs."""
         return self._replica.feature_level >= LOCK_EPOCHS
+
+    def far_nodes(self) -> Collection[int]:
+        """The healthy and distant followers that are no sites. Older nodes know no loans, or commit without locks."""
+        core = self._core
+        if self._replica.feature_level < LEVEL_5_FORMS:
+            return ()
+        far = {one for one in core.present if core.round_trips.to_ms(one) >= FAR_MS}
+        return far - core.sites.ids - core.health.judgements.keys()
+
+    def is_in_doubt(self) -> bool:
+        """Whether this node may have lost its locks without knowing it."""
+        return self._core.health.is_in_doubt or not self._core.has_quorum()
 
     def end_epochs(self, node_id: int, first: Epoch) -> bool:
         """See :class:`LockHost`. A new leader knows the feature level only when it has applied the earlier terms."""

@@ -3,6 +3,8 @@
 A grant carries the server's commit index. The session learns of the grant once its node has applied that position, so
 it sees what the previous holder committed.
 
+The client grants a request itself if it has a loan for it (:mod:`.loans`), and reports that with its next message.
+
 The server releases the locks of a commit as soon as its own node has applied that commit. The session's RELEASE then
 only confirms it, and waits for other messages to the server.
 
@@ -12,16 +14,19 @@ another owner, until the log has settled that commit.
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from dataclasses import dataclass
+from itertools import islice
 from typing import Final, NamedTuple, Protocol
 
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.channel import Message
+from exdbsql.cluster.locks.loans import BorrowedLoans
+from exdbsql.cluster.locks.overlap import ALL
 from exdbsql.cluster.locks.sequences import Drawn, Ticket
 from exdbsql.cluster.locks.table import GRANTED, WAITING, LockInfo, LockRequest, Owner, Space, describe
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.replica.lock_epochs import NO_EPOCH, Epoch
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.schema.isolation.lock_modes import AWAIT_WRITERS, PROBE, RELATIONS
+from exdbsql.schema.isolation.lock_modes import AWAIT_WRITERS, CONFLICTS, PROBE, RELATIONS
 from exdbsql.schema.memory.disposal import add_keys, dispose_of
 
 _IN_DOUBT: Final = 2**62
@@ -30,6 +35,12 @@ _IN_DOUBT: Final = 2**62
 
 class NodeLog(Protocol):
     """The replicated log as a lock client uses it."""
+
+    def now(self) -> float:
+        """A monotonic time in seconds."""
+
+    def is_in_doubt(self) -> bool:
+        """Whether this node may have lost its locks without knowing it."""
 
     def applied(self) -> int:
         """The log position that this node has applied."""
@@ -106,6 +117,7 @@ class LockClient:
         self._log = log
         self._applied = log.applied
         self._weak = weak
+        self._loans = BorrowedLoans(log.now, self._has_reached)
         self._count = 0
         self._pending: dict[Owner, tuple[int, tuple[LockRequest, ...]]] = {}
         self._unapplied: dict[Owner, tuple[int, tuple[LockRequest, ...]]] = {}
@@ -123,12 +135,57 @@ class LockClient:
 
     def acquire(self, *requests: LockRequest) -> None:
         """Request locks of one owner in one message. `notify` of the first request receives the outcome."""
+        if self._loans.by_space and self._grant_under_loans(requests):
+            return
         self._count += 1
         self._pending[requests[0].owner] = (self._count, requests)
         if len(requests) == 1:
             self._send((messages.ACQUIRE, self._count, messages.to_wire(requests[0])), True)
         else:
             self._send((messages.ACQUIRE_ALL, self._count, tuple(map(messages.to_wire, requests))), True)
+
+    def _grant_under_loans(self, requests: tuple[LockRequest, ...]) -> bool:
+        """Grant all the requests, or return False (R22 b)."""
+        if not all(map(self._loans.use, requests)):
+            return False
+        first = requests[0]
+        if first.most:
+            held = self._keys_of_rivals(first, awaited=False)
+            free = (key for key in first.order if not any(key in keys for keys in held))
+            chosen = LockRequest(first.owner, first.space, [*islice(free, first.most)], first.mode)
+            requests = (chosen,)
+        for request in requests:
+            if not request.keys or any(
+                ALL in keys or not keys.isdisjoint(request.keys) for keys in self._keys_of_rivals(request, awaited=True)
+            ):
+                return False
+        first.keys, self.epoch = requests[0].keys, self._connection
+        self._report(0, requests)
+        first.notify(GRANTED)
+        return True
+
+    def _keys_of_rivals(self, request: LockRequest, *, awaited: bool) -> list[set[Hashable]]:
+        """The keys that this node's other sessions hold in a conflicting mode, and optionally those that they await."""
+        owner, space, conflicts = request.owner, request.space, CONFLICTS[request.mode]
+        found = [
+            keys
+            for (other, _), held in self._held.items()
+            if other != owner
+            for (its_space, mode), keys in held.items()
+            if mode & conflicts and its_space == space
+        ]
+        for _, others in (*self._pending.values(), *self._unapplied.values()) if awaited else ():
+            found += [one.keys for one in others if one.mode & conflicts and one.space == space]
+        return found
+
+    def _report(self, serial: int, granted: Sequence[LockRequest] = ()) -> None:
+        """Tell the server of locks that this node has granted itself. A serial number other than 0 returns that loan."""
+        self._remember(granted)
+        self._send((messages.REPORT, serial, tuple(map(messages.to_wire, granted)), self._applied()), serial != 0)
+
+    def _return_loan(self, serial: int) -> None:
+        if self._loans.remove(serial):
+            self._report(serial)
 
     def release_after(self, owner: Owner, origin: Origin) -> None:
         """Let the server release the locks of a transaction if this proposal commits. `release` must still follow."""
@@ -151,8 +208,10 @@ class LockClient:
         self._send((messages.RECLAIM_COMMITTING, tuple(map(messages.to_wire, copies))), True)
 
     def tick(self) -> None:
-        """Give up the locks of ended epochs and of settled commits."""
+        """Give up idle loans, and the locks of ended epochs and of settled commits."""
         self._forget_revoked()
+        for serial in self._loans.to_return(is_in_doubt=self._log.is_in_doubt()):
+            self._return_loan(serial)
         for owner, origin in list(self._in_doubt.items()):
             if self._log.settle(origin):
                 del self._in_doubt[owner]
@@ -231,6 +290,7 @@ class LockClient:
     def connect(self, epoch: Epoch) -> None:
         """Send the held locks and the pending requests to a new server."""
         self._contested, self._connection = None, epoch
+        self._loans.by_space.clear()
         self._forget_revoked()
         while self._unapplied:  # the new leader's log may never reach their positions
             owner, entry = self._unapplied.popitem()
@@ -256,6 +316,7 @@ class LockClient:
     def close(self, error: Exception) -> None:
         """End all waits with an error, because the node leaves its cluster."""
         self.guarded = frozenset()
+        self._loans.by_space.clear()
         self._weak.keep_contested((), cluster_wide=True)
         for _, requests in (*self._pending.values(), *self._unapplied.values()):
             requests[0].notify(error)
@@ -282,7 +343,11 @@ class LockClient:
             case (messages.GUARDED, spaces):
                 self.guarded = frozenset(spaces)
             case (messages.CONTESTED, int(serial), tables, int(position)):
-                self._report(serial, frozenset(tables), position)
+                self._report_weak(serial, frozenset(tables), position)
+            case (messages.LEND, int(serial), tuple(space), int(mode), int(position)):
+                self._loans.add(serial, space, mode, position)
+            case (messages.RECALL, int(serial)):
+                self._return_loan(serial)
             case (messages.LOST, fields):
                 request = messages.from_wire(self._node_id, fields)
                 self._refused_in = self._connection
@@ -291,14 +356,13 @@ class LockClient:
             case _:
                 raise ValueError("unknown kind of message")
 
-    def _report(self, serial: int, tables: Collection[Hashable], position: int) -> None:
+    def _report_weak(self, serial: int, tables: Collection[Hashable], position: int) -> None:
         """The other tables stay contested until this node has applied what their last holders committed."""
         held = self._weak.contest(tables, cluster_wide=True)
-        self._remember(held)
         for request in held:
             if request.owner in self._committing:
                 self._committing[request.owner] = None
-        self._send((messages.REPORT, serial, tuple(map(messages.to_wire, held)), self._applied()), True)
+        self._report(serial, held)
         self._contested = position, tables
         self.advance()
 

@@ -27,7 +27,8 @@ ACQUIRE_ALL: Final = 8
 CONTESTED: Final = 9
 """From the server: a serial number, all tables with strong locks, and the position to apply before others are free."""
 REPORT: Final = 10
-"""The answer: the serial number, the weak locks on those tables, and the applied position."""
+"""The serial number of the loan that ends, the locks that the node has granted itself, and the applied position. It
+answers CONTESTED and RECALL. With the serial number 0, it only reports locks."""
 DRAW: Final = 11
 """A session number, a request number, a sequence id, a number of values, lock requests, and row spaces in which to lock
 the values. The locks are granted only if all are free. With 0 values, it asks for the sequence's position."""
@@ -42,16 +43,21 @@ RECLAIM_COMMITTING: Final = 15
 COMMIT_IF_FREE: Final = 16
 """Lock requests, and a proposal that the leader appends only if none of them would wait. No lock is taken.
 Only nodes of release 0.2.0 send this message, or lock requests in a DRAW."""
+LEND: Final = 17
+"""From the server: a serial number, a space, a mode, and the position to apply before the loan is used."""
+RECALL: Final = 18
+"""From the server: the serial number of a loan."""
 
 _BASIC_FIELDS: Final = 7
+
+_NEW_ROWS: Final = -REPLACED
+"""The mode of a request with `is_new`, which needs feature level 5."""
 
 
 def to_wire(request: LockRequest) -> Message:
     """Encode a request without its node id. Only a server of feature level 5 knows the last three fields."""
-    mode, keys = (
-        request.mode,
-        request.order if request.most or len(request.order) == len(request.keys) else request.keys,
-    )
+    mode = _NEW_ROWS if request.is_new else request.mode
+    keys = request.order if request.most or len(request.order) == len(request.keys) else request.keys
     fields = (request.owner[1], request.space, tuple(keys), mode, request.waits, request.for_session, request.lease_s)
     if request.most or request.on_blocked:
         return (*fields, request.most, request.after, request.on_blocked is not None)
@@ -73,7 +79,11 @@ def from_wire(node_id: int, fields: Message) -> LockRequest:
         request.on_blocked = bool if is_timed else None  # The server replaces the function.
         return request
     session, space, keys, mode, waits, for_session, lease_s = fields
-    if mode not in CONFLICTS:
+    if is_new := mode == _NEW_ROWS:
+        mode = REPLACED
+    elif mode not in CONFLICTS:
         raise ValueError(f"unknown lock mode {mode!r}")
     owner = (node_id, int(session))
-    return LockRequest(owner, tuple(space), tuple(keys), int(mode), bool(waits), bool(for_session), float(lease_s))
+    request = LockRequest(owner, tuple(space), tuple(keys), int(mode), bool(waits), bool(for_session), float(lease_s))
+    request.is_new = is_new
+    return request

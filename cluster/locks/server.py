@@ -4,8 +4,7 @@ A node is *absent* from the start of a server, or from a disconnection, until it
 new server serves no request while it does not know the locks of an absent node. If a node stays absent too long, the
 server revokes its locks: it ends their epoch in the log, and later grants name the position of that entry (R16).
 
-The first strong request for a table asks all nodes for their weak locks on it (:mod:`.weak`). Until a node answers, a
-placeholder lock in its name blocks the request.
+The nodes grant some locks themselves, under the server's loans (:mod:`.loans`).
 
 A transaction that commits loses its locks when this node applies the commit, so the next holder's grant travels with
 the commit index. A node of release 0.2.0 may commit a statement without taking its locks. The server appends that
@@ -13,17 +12,18 @@ commit only if they are free, and later grants name the position of that entry.
 """
 
 from collections import Counter
-from collections.abc import Callable, Collection, Hashable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from functools import partial
 from typing import Final, Protocol
 
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.channel import Message
+from exdbsql.cluster.locks.loans import Lender
 from exdbsql.cluster.locks.released_keys import ReleasedKeys
 from exdbsql.cluster.locks.sequences import UNORDERED, Answer, Drawn, SequenceServer
 from exdbsql.cluster.locks.table import BUSY, GRANTED, WAITING, LockRequest, LockTable, Owner, Space
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.schema.isolation.lock_modes import ADVISORY, RELATIONS, UNREPORTED
+from exdbsql.schema.isolation.lock_modes import ADVISORY, RELATIONS
 
 GRACE_S: Final = 2.0
 """How long a connected node has to reclaim its locks."""
@@ -50,6 +50,9 @@ class LeaderLog(Protocol):
     def has_epochs(self) -> bool:
         """Whether the log records the ends of lock epochs."""
 
+    def far_nodes(self) -> Collection[int]:
+        """The nodes that may borrow row locks."""
+
     def position_for(self, node_id: int, at_least: int) -> int:
         """Return the position that a node must apply before it uses a lock, and make sure that it can do so soon."""
 
@@ -71,7 +74,7 @@ class LockServer:
 
     Attributes:
         committing: the proposal that ends the transaction of each owner, while its outcome is unknown.
-        contested: the tables on which the nodes must request their weak locks.
+        loans: the locks that the nodes may grant themselves.
         announced: the guards that the nodes know.
         requests: how often each node has asked for locks or sequence values. The host may clear it.
     """
@@ -106,9 +109,7 @@ class LockServer:
         """The nodes that learn of their revocation from the log. They must keep their locks if that entry is lost."""
         self._deferred: list[tuple[int, Message]] = []
         self.announced: set[Space] = set()
-        self._reporters: set[int] = set()
-        self.contested: set[Hashable] = set()
-        self._serial = 0
+        self.loans = Lender(self.table, send, lambda node_id: log.position_for(node_id, self._released_at))
 
     def connect(self, node_id: int) -> None:
         """Send the first messages to a node."""
@@ -167,9 +168,7 @@ class LockServer:
                     self._send(node_id, (messages.LOST, messages.to_wire(request)))
             for message in preceding:
                 self.receive(node_id, message)
-            self._reporters.add(node_id)
-            if not self._awaited:
-                self._ask([node_id], self.contested)
+            self.loans.add_node(node_id, is_serving=not self._awaited)
         self._stop_awaiting(node_id)
 
     def _end_absence(self, node_id: int) -> None:
@@ -178,7 +177,7 @@ class LockServer:
         self._absent.pop(node_id, None)
         self._absent_since.pop(node_id, None)
         self._reclaiming.pop(node_id, None)
-        self._reporters.discard(node_id)
+        self.loans.remove_node(node_id)
         self._deferred = [entry for entry in self._deferred if entry[0] != node_id]
         self.committing = {owner: origin for owner, origin in self.committing.items() if owner[0] != node_id}
 
@@ -186,6 +185,7 @@ class LockServer:
         """Handle timeouts."""
         self.table.expire()
         self._released_keys.expire()
+        self.loans.tick(self._log.far_nodes())
         if self.sequences is not None:
             self.sequences.tick()
 
@@ -204,26 +204,6 @@ class LockServer:
                     self._released_keys.record(owner, applied)
                 self.table.release(owner)
         return True
-
-    def end_contests(self) -> None:
-        """Tell the nodes if a table has lost its last strong lock."""
-        if (tables := self.table.strong_tables()) != self.contested:
-            self.contested = tables
-            self._ask(self._reporters, ())
-
-    def _contest(self, requests: Iterable[LockRequest]) -> None:
-        new = {table for request in requests if request.is_strong for table in request.keys} - self.contested
-        if new:
-            self.contested |= new
-            self._ask(self._reporters, new)
-
-    def _ask(self, nodes: Collection[int], unreported: Collection[Hashable]) -> None:
-        self._serial += 1
-        for node_id in sorted(nodes):
-            if unreported:
-                self.table.grant(LockRequest((node_id, -self._serial), RELATIONS, set(unreported), UNREPORTED))
-            position = self._log.position_for(node_id, self._released_at)
-            self._send(node_id, (messages.CONTESTED, self._serial, tuple(self.contested), position))
 
     def announcement(self) -> Message:
         """The message that tells all nodes of changed guards."""
@@ -261,9 +241,7 @@ class LockServer:
                     self.table.grant(request)
             case (messages.REPORT, int(serial), held, applied):
                 self._note_applied(applied)
-                for fields in held:
-                    self.table.grant(messages.from_wire(node_id, fields))
-                self.table.release((node_id, -serial))
+                self.loans.take_report(node_id, serial, [messages.from_wire(node_id, fields) for fields in held])
             case (messages.UNLOCK, fields, applied):
                 self._note_applied(applied)
                 request = messages.from_wire(node_id, fields)
@@ -289,14 +267,19 @@ class LockServer:
         self.requests[owner[0]] += 1
         for request in requests:
             if request.space == RELATIONS:
-                self._contest(requests)
+                self.loans.contest(requests)
+            request.passes_own_loans = not request.lease_s
             if first.on_blocked is not None:
                 request.on_blocked = lambda _: self._answer(first, number, WAITING)
+        if self.loans.far_nodes:
+            self.loans.note(requests)
         if first.most and not self._released_keys.omit_from(first):
             self._answer(first, number, BUSY)
         elif (outcome := self.table.acquire(requests)) == WAITING:
             self.table.notify_later(owner, partial(self._answer, first, number))
         else:
+            if outcome == GRANTED and owner[0] in self.loans.far_nodes:
+                self.loans.lend(requests)  # First, so that the session's next request finds the loan.
             self._answer(first, number, outcome)
 
     def _commit_if_free(self, node_id: int, requests: list[LockRequest], proposal: Message) -> None:
@@ -315,8 +298,12 @@ class LockServer:
     ) -> None:
         position = None
         if isinstance(answer, Drawn):
-            requests = requests + messages.value_locks(owner, spaces, answer.values)
-            if requests and self.table.are_free(requests):
+            new_rows = messages.value_locks(owner, spaces, answer.values)
+            for request in new_rows:
+                request.is_new = True
+            if self.loans.far_nodes:
+                self.loans.note(new_rows)
+            if (requests := requests + new_rows) and self.table.are_free(requests):
                 self.table.acquire(requests)
                 position = self._log.position_for(owner[0], self._released_at)
         result = answer if isinstance(answer, int) else tuple(answer)
@@ -338,7 +325,6 @@ class LockServer:
         if was_waiting and not self._awaited:
             while self._deferred and self._deferred[0][1][0] == messages.RECLAIM_COMMITTING:
                 self.receive(*self._deferred.pop(0))
-            self.contested = self.table.strong_tables()
-            self._ask(self._reporters, self.contested)
+            self.loans.begin()
         while self._deferred and not self._awaited:
             self.receive(*self._deferred.pop(0))

@@ -185,8 +185,8 @@ class LockService:
     def _serve(self, server: LockServer) -> None:
         server.table.now = self._host.now()
         while True:
-            if server.contested:
-                server.end_contests()
+            if server.loans.contested:
+                server.loans.end_contests()
             if not self._own_messages:
                 break
             server.receive(self._node_id, self._own_messages.popleft())

@@ -14,6 +14,9 @@ holder does not wait for that lock when it strengthens its own.
 
 A request with `most` serves SKIP LOCKED. The table narrows it to its first free keys whenever it examines the request.
 
+An owner with a negative session number stands for a loan (:mod:`.loans`). A request awaits its return even if it must not
+wait for a lock.
+
 An owner waits for one request at a time. A cycle is detected when a wait begins. The few cycles that form later, when
 a waiting request advances or a node reports its weak locks, are detected by `expire`.
 """
@@ -32,6 +35,7 @@ from exdbsql.schema.isolation.lock_modes import (
     EXPLICIT,
     GUARDING,
     IMPLICIT,
+    KEY_SHARE,
     PRIORITY,
     PROBE,
     RELATIONS,
@@ -78,6 +82,11 @@ def is_guarded(guards: Collection[Space], space: Space, keys: Collection[Hashabl
     return any((space, key) in guards for key in keys)
 
 
+def is_loan(hold: Hold) -> bool:
+    """Whether a lock stands for the grants that a node has yet to report."""
+    return hold[0][1] < 0
+
+
 class LockRequest:
     """A request for keys of one space.
 
@@ -94,9 +103,11 @@ class LockRequest:
         most: if not 0, `order` has candidates, and `keys` becomes the first so many free ones. It excludes `waits`.
         after: with `most`, a log position or 0. The server also skips keys that commits have released after it.
         on_blocked: receives True when the request waits for another session, and False if only its position is missing.
+        is_new: whether it is for keys that no row has.
+        passes_own_loans: whether its node keeps it apart from the locks that it grants itself.
     """
 
-    overtakes = is_overdue = False
+    overtakes = is_overdue = is_new = passes_own_loans = False
     reserved: Collection[Hashable] = ()
     rest: Sequence["LockRequest"] = ()
     writers: set[Owner] | None = None
@@ -136,6 +147,11 @@ class LockRequest:
             return False
         return not keys.isdisjoint(self.keys) or ALL in keys or ALL in self.keys
 
+    def passes(self, loan: Hold) -> bool:
+        """Whether it may be granted beside a conflicting loan of row locks (R22 e, f)."""
+        is_own = self.passes_own_loans and loan[0][0] == self.owner[0] and loan[1] != UNREPORTED
+        return is_own or (self.is_new and loan[1] == KEY_SHARE)
+
     def queues_behind(self, other: "LockRequest") -> bool:
         """Whether an earlier request, which waits, must be granted first."""
         if other.space != self.space or not self.conflicts(other.mode, other.keys):
@@ -173,11 +189,13 @@ class LockTable:
     Attributes:
         now: the time in seconds, which the caller sets.
         guarded: the guards (see `is_guarded`), with the time at which they end unless a lock still needs them.
+        recall: called with the owner of each loan that delays a request, possibly several times.
     """
 
     def __init__(self) -> None:
         self.now = 0.0
         self.guarded: dict[Space, float] = {}
+        self.recall: Callable[[Owner], None] = lambda loan: None
         self._held: dict[Space, dict[Hold, set[Hashable]]] = {}
         self._owned: dict[Owner, dict[tuple[Space, Hold], None]] = {}
         self._waiting: dict[Owner, LockRequest] = {}
@@ -205,7 +223,7 @@ class LockTable:
         """Choose the keys of a request with `most`. If none is free, it keeps all, and so is refused."""
         owner, space, wanted = request.owner, request.space, {*request.order}
         request.keys = wanted
-        held = [self._held[space][hold] for hold in self._holders(request) if hold[1] != UNREPORTED]
+        held = [self._held[space][hold] for hold in self._holders(request) if not is_loan(hold)]
         busy = set().union(*map(wanted.intersection, held))
         free = (key for key in request.order if key not in busy)
         if any(ALL in keys for keys in held):  # That lock may have passed this owner.
@@ -249,14 +267,14 @@ class LockTable:
         return free
 
     def _is_busy(self, request: LockRequest) -> bool:
-        """Whether a blocked request is refused. One that must not wait still awaits the reports of the nodes."""
+        """Whether a blocked request is refused. One that must not wait still awaits the return of loans."""
         if request.waits:
             return False
-        return any(hold[1] != UNREPORTED for hold in self._holders(request)) or bool(self._ahead(request))
+        return not all(map(is_loan, self._holders(request))) or bool(self._ahead(request))
 
     def is_held_by_others(self, request: LockRequest) -> bool:
         """Whether another owner is known to hold a conflicting lock on the same key. `ALL` may have passed other keys."""
-        held = (self._held[request.space][hold] for hold in self._holders(request) if hold[1] != UNREPORTED)
+        held = (self._held[request.space][hold] for hold in self._holders(request) if not is_loan(hold))
         return not all(map(request.keys.isdisjoint, held))
 
     def guard(self, request: LockRequest) -> None:
@@ -389,6 +407,12 @@ class LockTable:
             for (owner, mode, for_session), keys in holds.items():
                 yield LockRequest(owner, space, keys, mode, False, for_session)
 
+    def modes_in(self, space: Space) -> Iterator[tuple[Owner, int, bool]]:
+        """The owner and mode of each held or awaited lock in a space, and whether it expires."""
+        for hold in self._held.get(space, ()):
+            yield hold[0], hold[1], (space, hold) in self._leases
+        yield from ((one.owner, one.mode, one.lease_s > 0) for one in self._waiting.values() if one.space == space)
+
     def held_by(self, owner: Owner) -> Iterator[tuple[Space, int, set[Hashable]]]:
         """The space, mode and keys of each lock of an owner."""
         return ((space, hold[1], self._held[space][hold]) for space, hold in self._owned.get(owner, ()))
@@ -420,6 +444,8 @@ class LockTable:
                 continue
             if ALL in keys and keys.isdisjoint(wanted) and self._was_passed(request, hold[1]):
                 continue
+            if hold[0][1] < 0 and request.passes(hold):
+                continue
             if request.conflicts(hold[1], keys) and (request.writers is None or hold[0] in request.writers):
                 found.append(hold)
         return found
@@ -445,9 +471,12 @@ class LockTable:
     def _blocker(self, request: LockRequest) -> Owner | None:
         """An owner that the request waits for. Choosing the last in the queue makes a release examine one request."""
         ahead, holders = self._ahead(request) if self._waiting else [], self._holders(request)
-        if request.mode == AWAIT_WRITERS and all(hold[1] != UNREPORTED for hold in holders):
+        loans = [hold[0] for hold in holders if hold[0][1] < 0]
+        for loan in loans:
+            self.recall(loan)
+        if request.mode == AWAIT_WRITERS and not loans:
             request.writers = {hold[0] for hold in holders}
-        if request.on_blocked is not None and (ahead or any(hold[1] != UNREPORTED for hold in holders)):
+        if request.on_blocked is not None and (ahead or len(holders) > len(loans)):
             on_blocked, request.on_blocked = request.on_blocked, None
             on_blocked(True)
         if ALL in request.keys and request.mode & ROW_LOCKS:
@@ -459,7 +488,8 @@ class LockTable:
         return ahead[-1].owner if ahead else holders[0][0] if holders else None
 
     def _awaits_explicit(self, request: LockRequest) -> bool:
-        return any(hold[1] & EXPLICIT for one in (request, *self._ahead(request)) for hold in self._holders(one))
+        holds = (hold for one in (request, *self._ahead(request)) for hold in self._holders(one))
+        return any(hold[1] & EXPLICIT and not is_loan(hold) for hold in holds)
 
     def _wake(self, owner: Owner) -> None:
         """Examine the requests that wait for an owner. Those for a row that has just got a new holder wait for that."""

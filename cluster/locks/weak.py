@@ -1,4 +1,4 @@
-"""The weak table locks of a node's sessions, which need neither the lock table nor a message.
+"""The weak table locks of a node's sessions, which need neither the lock table nor a message (R22).
 
 1. A session adds its locks to `WeakHolder.entries`, and then reads `WeakLocks.contested`.
 2. A strong request marks its table as contested, and then reads the entries of all sessions. It copies their locks on

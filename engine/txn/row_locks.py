@@ -1,6 +1,6 @@
 """The lock step of a statement with waiting locks. The statement continues after a wait, and never runs again.
 
-A grant brings this node up to date with the previous holder. If that holder has changed a locked row, READ COMMITTED
+A grant brings this node up to date with the previous holder, but not with other commits. If that holder has changed a locked row, READ COMMITTED
 goes on with the newest version. The higher isolation levels fail with 40001.
 """
 

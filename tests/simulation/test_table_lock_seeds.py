@@ -5,7 +5,7 @@ import pytest
 from exdbsim.checks import Violation
 from exdbsim.table_lock_world import TableLockWorld
 from exdbsql.cluster.locks.client import LockClient
-from exdbsql.cluster.locks.server import LockServer
+from exdbsql.cluster.locks.loans import Lender
 from exdbsql.cluster.locks.table import LockTable
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.schema.isolation.lock_modes import AWAIT_WRITERS, UNREPORTED
@@ -62,11 +62,13 @@ def do_nothing(_):
     [
         pytest.param(WeakLocks, "contest", report_nothing, "both hold|not awaited", id="no report of weak locks"),
         pytest.param(WeakLocks, "contest", overtake_releases, "both hold|not awaited", id="report before a release"),
-        pytest.param(LockClient, "_report", ignore_position, "before its node has applied", id="contest ends early"),
+        pytest.param(
+            LockClient, "_report_weak", ignore_position, "before its node has applied", id="contest ends early"
+        ),
         pytest.param(LockTable, "grant", skip_placeholders, "both hold|not awaited", id="no placeholder locks"),
         pytest.param(LockTable, "_blocker", choose_writers_early, "not awaited", id="writers before the reports"),
         pytest.param(LockTable, "expire", do_nothing, "wait for ever", id="no late cycle detection"),
-        pytest.param(LockServer, "end_contests", do_nothing, "locks remain.*contested", id="contest never ends"),
+        pytest.param(Lender, "end_contests", do_nothing, "locks remain.*contested", id="contest never ends"),
     ],
 )
 def test_a_broken_rule_is_detected(monkeypatch, target, method, breaker, symptom):

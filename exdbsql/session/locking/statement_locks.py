@@ -115,7 +115,8 @@ class StatementLocks(LockOwner):
                     self.unlock_from(position)
                     continue
                 requests = local if cluster is None or store.kind is not REPLICATED else remote
-                requests.append(LockRequest(self.owner, space, missing, mode, waits))
+                requests.append(request := LockRequest(self.owner, space, missing, mode, waits))
+                request.is_new = wanted == NEW_KEY and self._engine.has_level_5()
         if local and not self._acquire(self._local, local):
             return False
         if cluster is None or not remote:

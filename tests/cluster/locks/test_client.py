@@ -20,6 +20,7 @@ EPOCH, OWNER = (1, 5), (0, 1)
 def node():
     """A client that holds one lock. The object also serves as its log."""
     node = SimpleNamespace(applied=lambda: 10, term=lambda: 1, first_epoch=lambda: NO_EPOCH, sent=[])
+    node.now, node.is_in_doubt = float, bool
     node.client = LockClient(0, lambda message, is_urgent: node.sent.append(message[0]), node, WeakLocks())
     node.lock = LockRequest(OWNER, ("row", 1), {1}, FOR_UPDATE)
     node.lock.notify = lambda outcome: None

@@ -22,7 +22,7 @@ from exdbsql.schema.isolation.lock_modes import EXCLUSIVE_LOCK, FOR_UPDATE, RELA
     ids=["reached", "behind", "entries of a later term", "ended epoch"],
 )
 def test_a_grant_needs_the_log_of_its_server(applied, term, first_epoch, is_granted):
-    log = SimpleNamespace(applied=lambda: applied, term=lambda: term, first_epoch=lambda: first_epoch)
+    log = SimpleNamespace(applied=lambda: applied, term=lambda: term, first_epoch=lambda: first_epoch, now=float)
     sent, outcomes = [], []
     client = LockClient(0, lambda message, is_urgent: sent.append(message[0]), log, WeakLocks())
     request = LockRequest((0, 1), ("row", 1), {1}, FOR_UPDATE)
