@@ -35,15 +35,18 @@ class FenceSession(TableSession):
         if self.is_idle:
             return
         self.key, self.granted_at = 1000, {}
+        self.make_plan(rng)
+        if world.faults and rng.random() < 0.15:
+            self.plan.append(partial(self.later, self.step, 1500))
+        self.later(self.enter_epoch, 60)
+
+    def make_plan(self, rng):
         if rng.random() < 0.15:
             self.plan = [partial(self.lock, (RELATIONS, [1], modes.EXCLUSIVE_LOCK))]
         else:
             self.plan = [partial(self.lock_weakly, frozenset({(1, modes.ROW_EXCLUSIVE_LOCK)}))]
             rows = sorted(rng.sample(KEYS[:2], rng.choice([0, 1, 1, 1, 2])))
             self.plan += [partial(self.lock, (("row", 1), [row], modes.FOR_UPDATE)) for row in rows]
-        if world.faults and rng.random() < 0.15:
-            self.plan.append(partial(self.later, self.step, 1500))
-        self.later(self.enter_epoch, 60)
 
     def enter_epoch(self):
         client = self.service.client
@@ -103,6 +106,8 @@ class Witness(Model):
 
 
 class FenceWorld(TableLockWorld):
+    level = LOCK_EPOCHS
+
     def __init__(self, seed, trace=False, **options):
         super().__init__(seed, trace, machine=partial(Witness, self), **options)
         self.proposed, self.last_commits = {}, {}
@@ -126,7 +131,7 @@ class FenceWorld(TableLockWorld):
             self.start(node)
         self.heal()
         assert self.run_until(20_000, self.all_ready)
-        self.nodes[0].replica.submit_feature_level(LOCK_EPOCHS)
+        self.nodes[0].replica.submit_feature_level(self.level)
         assert self.run_until(40_000, lambda: all(host.has_epochs() for host in self.hosts.values()))
         self.faults = True
         self.at(10, self.client)
