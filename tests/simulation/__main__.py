@@ -15,6 +15,7 @@ A mode can follow the seeds. Without one, soak runs every mode for each hundredt
   star: A hub with sites that dial only the voters
   confinedstar: The same with confined sites, one of which invents messages
   leases, wildclocks: Current reads on nodes that pause, with clock rates that differ by up to 10% or fourfold
+  farleases: The same on links with unequal delays, which the nodes measure rightly or wrongly
   blackouts: All nodes lose their state and must form one new cluster.
   advisory: Holders of advisory locks keep them or are ended, through stalls and partitions that last for seconds.
   sick: Disks are slow, hang, fill or are damaged, and applies and links are slow. Healthy nodes must finish their

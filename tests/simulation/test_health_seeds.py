@@ -9,7 +9,7 @@ from exdbsim.with_health import WORLDS
 from exdbsql.cluster.core.phases import CANDIDATE
 
 soak = pytest.mark.soak
-TRIES = 3
+TRIES = 6
 
 
 def returns(value):
