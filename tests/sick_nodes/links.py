@@ -1,4 +1,4 @@
-"""Relays on loopback that carry the connections between servers, and can throttle or cut those of one server."""
+"""Relays on loopback that carry the connections between servers, and can delay, throttle or cut them."""
 
 import math
 import os
@@ -6,16 +6,22 @@ import socket
 import threading
 import time
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
+from queue import SimpleQueue
 
 CHUNK_BYTES = 64 << 10
 
 
 class Links:
-    """`rates` limits each connection of a node, in bytes per second. At 0 it is silent and stays open."""
+    """`rates` limits each connection of a node or a pair, in bytes per second. At 0 it is silent and stays open.
 
-    def __init__(self, processes):
+    A pair is a frozenset of two nodes. `round_trips_s` has the time that a round trip takes between some pairs.
+    """
+
+    def __init__(self, processes, round_trips_s=()):
         self.rates, self._processes, self._listeners = {}, processes, []
+        self.round_trips_s = dict(round_trips_s)
 
     def forward(self, port, node, target):
         """Relay the connections to `port` to the port `target` of a node."""
@@ -35,7 +41,7 @@ class Links:
 
     def _relay(self, accepted, node, target):
         with accepted, suppress(OSError):
-            ends = self._dialer(accepted), node
+            ends = frozenset({self._dialer(accepted), node})
             self._wait(ends, 0)
             with socket.create_connection(("127.0.0.1", target)) as dialed:
                 replies = _spawn(self._copy, dialed, accepted, ends)
@@ -46,7 +52,8 @@ class Links:
         with suppress(OSError):
             source.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 2 * CHUNK_BYTES)
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            while data := source.recv(CHUNK_BYTES):
+            chunks, delay_s = iter(partial(source.recv, CHUNK_BYTES), b""), self.round_trips_s.get(ends, 0) / 2
+            for data in _delayed(chunks, delay_s) if delay_s else chunks:
                 self._wait(ends, len(data))
                 sink.sendall(data)
         self._wait(ends, 0)
@@ -54,7 +61,7 @@ class Links:
             sink.shutdown(socket.SHUT_RDWR)
 
     def _wait(self, ends, size):
-        while not (rate := min(self.rates.get(node, math.inf) for node in ends)):
+        while not (rate := min(self.rates.get(key, math.inf) for key in (ends, *ends))):
             time.sleep(0.02)
         if rate < math.inf:
             time.sleep(size / rate)
@@ -70,6 +77,22 @@ class Links:
                     if os.readlink(descriptor) in sockets:
                         return node
         raise ConnectionResetError
+
+
+def _delayed(chunks, delay_s):
+    """Yield each chunk `delay_s` after it has arrived."""
+    arrived = SimpleQueue()
+
+    def receive():
+        with suppress(OSError):
+            for data in chunks:
+                arrived.put((time.monotonic() + delay_s, data))
+        arrived.put(None)
+
+    _spawn(receive)
+    for due, data in iter(arrived.get, None):
+        time.sleep(max(0, due - time.monotonic()))
+        yield data
 
 
 def _spawn(work, *arguments):

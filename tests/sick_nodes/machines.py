@@ -9,6 +9,7 @@ import signal
 import subprocess
 import time
 from contextlib import ExitStack, contextmanager
+from itertools import combinations
 
 from exdbsql.daemon.ports import reserve_ports
 
@@ -35,12 +36,14 @@ class Machines:
     """A context manager. A subclass defines `command`, `is_ready`, `leader` and the pattern `TABLE_FILES`.
 
     A node listens for its peers on `peer_ports`, and they dial `relay_ports`. Clients connect directly.
+    `round_trips_ms` are the distances between the nodes 0 and 1, 0 and 2, and 1 and 2.
     """
 
-    def __init__(self, folder, *, disk_megabytes=1000, sync_s=SYNC_S):
+    def __init__(self, folder, *, disk_megabytes=1000, sync_s=SYNC_S, round_trips_ms=(0, 0, 0)):
         self.folder, self.disk_megabytes, self.sync_s = folder.resolve(), disk_megabytes, sync_s
         self.processes, self.disks = {}, []
-        self.links = Links(self.processes)
+        pairs = map(frozenset, combinations(NODES, 2))
+        self.links = Links(self.processes, zip(pairs, (ms / 1000 for ms in round_trips_ms), strict=True))
 
     def __enter__(self):
         with ExitStack() as stack:
