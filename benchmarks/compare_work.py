@@ -4,7 +4,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import partial
 from itertools import count, repeat
 from pathlib import Path
@@ -12,11 +12,13 @@ from random import Random
 
 import application_work
 import ddl
+import distant_work
 import pgbench
 import psycopg
 import statements
+from delayed_network import DelayedNetwork
 from report import cluster_name
-from servers import exdbsql_nodes, run_together
+from servers import exdbsql_nodes, is_leader, run_together
 from versions import program
 
 import exdbsql
@@ -32,6 +34,7 @@ EMBEDDED = ("BEGIN, two updates by key, COMMIT", "TPC-C-style mix of five transa
 TABLES = 600
 BATCHES = 20
 DISK_ROWS = 50_000
+ROUND_TRIP_S = 0.02
 
 
 def serve(stack: ExitStack, source: Path, nodes: int = 1, flush: bool = False) -> list[str]:
@@ -60,6 +63,30 @@ def pgbench_scripts(nodes: int, stack: ExitStack, source: Path) -> dict[str, Rou
     run_together([[client, "-i", urls[-1]]])
     stack.callback(pgbench.check_balances, urls[0])
     return {f"pgbench, {cluster_name(nodes).lower()}: {script}": rounds(script) for script in TRANSACTIONS}
+
+
+def busy_follower(stack: ExitStack, source: Path) -> dict[str, Rounds]:
+    """A distant follower runs transactions while the leader writes an unrelated table."""
+
+    def run(work: distant_work.Work) -> float:
+        with distant_work.busy(leader, ROUND_TRIP_S):
+            time.sleep(3 * ROUND_TRIP_S)
+            client.seconds(work)  # Leases and loans can have ended during the other version's round.
+            seconds = client.seconds(work)
+        if not is_leader(leader):
+            raise SystemExit(f"the leader of {source} has changed; run the section again")
+        return seconds
+
+    network = stack.enter_context(DelayedNetwork(ROUND_TRIP_S))
+    follower, _, leader = stack.enter_context(exdbsql_nodes(3, network=network, program=program(source)))
+    with suppress(psycopg.errors.SyntaxError):  # Releases up to 0.4.0 lack the statement.
+        distant_work.keep_leader(leader)
+    distant_work.create_tables(leader)
+    client = stack.enter_context(distant_work.Client(follower))
+    return {
+        f"A busy follower at {1000 * ROUND_TRIP_S:g} ms: {name}": map(run, repeat(distant_work.WORK[name]))
+        for name in (distant_work.READS, distant_work.TPC_B, distant_work.ORDER)
+    }
 
 
 def run_embedded() -> None:
@@ -121,6 +148,7 @@ def disk_scan(stack: ExitStack, source: Path) -> dict[str, Rounds]:
 SECTIONS: dict[str, Section] = {
     "one-node": partial(pgbench_scripts, 1),
     "three-nodes": partial(pgbench_scripts, 3),
+    "busy-follower": busy_follower,
     "embedded": embedded,
     "migration": migration,
     "first-runs": first_runs,

@@ -1,85 +1,105 @@
-"""Counts the round trips to the leader for which a transaction on a follower waits, including its commit.
+"""Counts the round trips for which a transaction waits, including its commit, beside PostgreSQL with quorum standbys.
 
-Each transaction runs with and without a long delay between the nodes. The count is the difference in time, divided by
+Each transaction runs with and without a long delay between the servers. The count is the difference in time, divided by
 the delay. Requests that are in flight together thus count once.
 """
 
 import argparse
 import time
 from collections.abc import Callable, Iterator
-from itertools import count
-from statistics import median
+from contextlib import AbstractContextManager, nullcontext
+from typing import NamedTuple
+from urllib.parse import urlsplit
 
-import psycopg
 from delayed_network import DelayedNetwork
+from distant_work import WORK, Client, Work, busy, create_tables, held_jobs, keep_leader, repeating
 from report import header, report, row
-from servers import exdbsql_nodes, is_leader
+from servers import exdbsql_nodes, free_ports, is_leader, postgresql, version_of
 
-ROWS = 30
-SCHEMA = f"""
-CREATE TABLE given (id integer PRIMARY KEY, name text);
-CREATE TABLE numbered (id serial PRIMARY KEY, name text);
-CREATE TABLE account (id integer PRIMARY KEY, balance integer);
-CREATE TABLE audit (id serial PRIMARY KEY, account integer, balance integer);
-INSERT INTO account SELECT id, 0 FROM generate_series(1, {ROWS}) AS id;
-CREATE FUNCTION record_change() RETURNS trigger LANGUAGE plpgsql AS $$
-BEGIN
-    INSERT INTO audit (account, balance) VALUES (NEW.id, NEW.balance);
-    RETURN NEW;
-END $$;
-CREATE TRIGGER audited AFTER UPDATE ON account FOR EACH ROW EXECUTE FUNCTION record_change()
-"""
-KEYS = count()
-Work = Callable[[psycopg.Cursor], object]
-WORK: dict[str, Work] = {
-    f"`executemany` of {ROWS} inserts with given keys": lambda cursor: cursor.executemany(
-        "INSERT INTO given VALUES (%s, %s)", [(next(KEYS), "name") for _ in range(ROWS)]
-    ),
-    f"`executemany` of {ROWS} inserts with serial keys": lambda cursor: cursor.executemany(
-        "INSERT INTO numbered (name) VALUES (%s)", [("name",)] * ROWS
-    ),
-    f"UPDATE of {ROWS} rows with an audit trigger": lambda cursor: cursor.execute(
-        "UPDATE account SET balance = balance + 1"
-    ),
-}
+SETTLING_S = 2
+"""The nodes measure the new round trip in this time."""
 
 
-def seconds(connection: psycopg.Connection, work: Work) -> float:
-    start, cursor = time.perf_counter(), connection.cursor()
-    work(cursor)
-    connection.commit()
-    if cursor.rowcount != ROWS:
-        raise SystemExit(f"the transaction changed {cursor.rowcount} rows instead of {ROWS}")
-    return time.perf_counter() - start
+class Column(NamedTuple):
+    """Where the client connects, and what runs beside a workload."""
+
+    title: str
+    url: str
+    beside: Callable[[Work], AbstractContextManager[None]] = lambda _: nullcontext()
 
 
-def table(url: str, network: DelayedNetwork, delay_s: float, rounds: int) -> Iterator[str]:
-    yield header("Transaction on a follower", "Round trips")
-    with psycopg.connect(url) as connection:
-        connection.execute(SCHEMA)
-        connection.commit()
-        for name, work in WORK.items():
-            times = []
-            for round_trip_s in 0, delay_s:
-                network.round_trip_s = round_trip_s
-                times.append(median(seconds(connection, work) for _ in range(rounds)))
-            if is_leader(url):
-                raise SystemExit("the follower became the leader; run the benchmark again")
-            yield row(name, f"{(times[1] - times[0]) / delay_s:.1f}")
+def measure(
+    columns: list[Column], network: DelayedNetwork, works: list[Work], options: argparse.Namespace
+) -> Iterator[list[float]]:
+    """Yield the counts of each column."""
+    network.round_trip_s, delay_s, undelayed = 0, options.delay_ms / 1000, {}
+    for url in dict.fromkeys(column.url for column in reversed(columns)):
+        with Client(url) as client:
+            undelayed[url] = [client.median_seconds(work, options.rounds, options.seconds / 5) for work in works]
+    network.round_trip_s = delay_s
+    for column in columns:
+        time.sleep(SETTLING_S)
+        counts = []
+        for work, base_s in zip(works, undelayed[column.url], strict=True):
+            with column.beside(work), Client(column.url) as client:
+                counts.append(max(0, client.median_seconds(work, options.rounds, options.seconds) - base_s) / delay_s)
+        yield counts
+    network.round_trip_s = 0
+
+
+def our_counts(works: list[Work], options: argparse.Namespace) -> dict[str, list[float]]:
+    delay_s = options.delay_ms / 1000
+    with DelayedNetwork() as network, exdbsql_nodes(3, flush=True, network=network) as (follower, other, leader):
+        keep_leader(leader)
+        create_tables(leader)
+        columns = [
+            Column("Follower, idle", follower),
+            Column("Follower, busy", follower, lambda _: busy(leader, delay_s)),
+            Column("Follower, all write", follower, lambda work: repeating(work, [other, leader], delay_s / 4)),
+            Column("Leader", leader),
+        ]
+        with held_jobs(leader):
+            counts = list(measure(columns, network, works, options))
+        if not is_leader(leader):
+            raise SystemExit("the leader has changed; run the benchmark again")
+    return {column.title: one for column, one in zip(columns, counts, strict=True)}
+
+
+def postgresql_counts(works: list[Work], options: argparse.Namespace) -> tuple[str, dict[str, list[float]]]:
+    with DelayedNetwork() as network, postgresql(True, standbys=2, network=network, quorum=1) as (near,):
+        port, (far_port,) = urlsplit(near).port, free_ports(1)
+        network.forward(far_port, port)
+        create_tables(near)
+        columns = [
+            Column("PostgreSQL, far client", near.replace(f":{port}/", f":{far_port}/")),
+            Column("PostgreSQL, near client", near),
+        ]
+        with held_jobs(near):
+            counts = list(measure(columns, network, works, options))
+        return version_of(near), {column.title: one for column, one in zip(columns, counts, strict=True)}
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--delay-ms", type=float, default=40, help="time of a round trip between nodes")
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--delay-ms", type=float, default=60, help="time of a round trip between servers")
+    parser.add_argument("--rounds", type=int, default=3, help="the least number of runs for each figure")
+    parser.add_argument("--seconds", type=float, default=1, help="the least time for each figure and for its warm-up")
+    parser.add_argument("--only", nargs="+", default=[""], metavar="WORD", help="transactions with such a word")
     options = parser.parse_args()
-    if options.delay_ms <= 0:
-        parser.error("--delay-ms must be positive")
-    with DelayedNetwork() as network, exdbsql_nodes(3, network=network) as urls:
-        report(
-            f"psycopg. Medians of {options.rounds} runs with and without round trips of {options.delay_ms:g} ms.",
-            table(urls[0], network, options.delay_ms / 1000, options.rounds),
-        )
+    if options.delay_ms <= 0 or options.rounds < 1:
+        parser.error("--delay-ms and --rounds must be positive")
+    names = [name for name in WORK if any(word.lower() in name.lower() for word in options.only)]
+    if not names:
+        parser.error("--only matches no transaction")
+    works = [WORK[name] for name in names]
+    version, theirs = postgresql_counts(works, options)
+    counts = our_counts(works, options) | theirs
+    report(
+        f"psycopg, beside {version}. Medians of at least {options.rounds} runs with and without round trips of "
+        f"{options.delay_ms:g} ms.",
+        [header("Round trips", *counts)],
+        (row(name, *(f"{one:.1f}" for one in cells)) for name, *cells in zip(names, *counts.values(), strict=True)),
+    )
 
 
 if __name__ == "__main__":

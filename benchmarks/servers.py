@@ -59,8 +59,10 @@ def until(succeeds: Callable[[], object], is_hopeless: Callable[[], object] = bo
 
 
 @contextmanager
-def postgresql(flush: bool = False, standbys: int = 0, network: DelayedNetwork | None = None) -> Iterator[list[str]]:
-    """Yield only the primary's URL. A commit returns when all standbys have applied it."""
+def postgresql(
+    flush: bool = False, standbys: int = 0, network: DelayedNetwork | None = None, quorum: int = 0
+) -> Iterator[list[str]]:
+    """Yield only the primary's URL. A commit returns when all standbys have applied it, or `quorum` have flushed it."""
     try:
         find_binaries()
     except ServerNotFound as error:
@@ -69,7 +71,9 @@ def postgresql(flush: bool = False, standbys: int = 0, network: DelayedNetwork |
     if network:
         network.forward(relay_port, port)
     settings = ["fsync=on", "synchronous_commit=on", "full_page_writes=on"] if flush else []
-    if standbys:
+    if quorum:
+        settings += ["synchronous_commit=on", f"synchronous_standby_names=ANY {quorum} (*)"]
+    elif standbys:
         settings += ["synchronous_commit=remote_apply", f"synchronous_standby_names={standbys} (*)"]
     with ExitStack() as stack:
         stack.callback(PostgresServer(port, settings).stop)
