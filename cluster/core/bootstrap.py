@@ -228,6 +228,7 @@ class Bootstrap:
         c.cluster, c.lineage = hello.cluster, hello.lineage
         c.adopted, c.configurations = EMPTY, [EMPTY]
         self._proposal = self._complete = None
+        c.promise.restart()  # An emptied member may have backed a lease.
         c.recovery.start()
         c.refresh()
         c.broadcast(Ask(c.cluster, c.incarnation))

@@ -213,7 +213,7 @@ class Promise:
         """Cover the promises that a restarted member has forgotten."""
         config = self.core.config
         self._record(may_be_long=config.lease_ms > 0 and (self.may_be_long or config.marker is None))
-        self._renewed_ms = config.lease_ms * (LONGEST_LEASES if self.may_be_long else 1)
+        self._renewed_ms = max(self._renewed_ms, config.lease_ms * (LONGEST_LEASES if self.may_be_long else 1))
 
     def renew(self, lease_ms: int) -> bool:
         """Cover a lease that began before now. Return False if the promise would not survive a restart."""

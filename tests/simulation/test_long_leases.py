@@ -157,6 +157,14 @@ def test_only_a_node_that_may_have_backed_a_long_lease_promises_it_after_a_resta
     assert promise_after_restart_ms(world, node, keeps_marker=False) == LONGEST_PROMISE_MS
 
 
+def test_an_emptied_member_promises_the_longest_lease_before_it_votes():
+    world = Regions([2] * 3, disks=False).led_by(0)
+    node = world.nodes[1]
+    restart(world, node, keeps_marker=False)
+    world.time_until(lambda: node.replica.core.cluster)
+    assert world.time_until(lambda: not node.replica.core.promise.holds) >= LONGEST_PROMISE_MS
+
+
 def test_a_node_backs_no_lease_that_a_restart_would_not_cover():
     world = Regions([2] * 3).led_by(0)
     core = world.core(1)
