@@ -29,6 +29,14 @@ DICTIONARY = load_dictionary(SCHEMA)
 Connect = Callable[[], Connection]
 
 
+@pytest.fixture(autouse=True, scope="module")
+def _near_nodes() -> Iterator[None]:
+    """Many tests count lock requests. On a busy machine, nodes would seem distant and borrow their locks."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("exdbsql.cluster.host.lock_host.FAR_MS", float("inf"))
+        yield
+
+
 @pytest.fixture
 def database() -> Iterator[Database]:
     """A database in no cluster."""
