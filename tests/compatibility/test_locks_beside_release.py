@@ -38,3 +38,24 @@ def test_row_locks_during_a_rolling_upgrade(tmp_path):
         assert not any("unknown kind" in cluster.log(node) for node in range(3))
     finally:
         cluster.stop()
+
+
+@pytest.mark.slow
+def test_skip_locked_and_lock_timeout_under_a_released_leader(tmp_path):
+    with released.running(tmp_path, "CREATE TABLE c (id integer PRIMARY KEY, n integer);", upgraded=(2,)) as cluster:
+        cluster.pin_leader(1)
+        with cluster.connect_consistent(1) as holder, cluster.connect_consistent(2) as worker:
+            holder.execute("INSERT INTO c SELECT generate_series(1, 60), 0")
+            for con in (holder, worker):
+                con.execute("SET row_locks = wait")
+                con.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+            holder.execute("SELECT FROM c WHERE id <= 40 OR id = 42 FOR UPDATE")
+            take = "SELECT id FROM c ORDER BY id OFFSET ? LIMIT ? FOR UPDATE SKIP LOCKED"
+            assert worker.execute(take, [0, 3]).fetchall() == [(41,), (43,), (44,)]
+            assert holder.execute(take, [40, 2]).fetchall() == [(42,), (45,)]
+            worker.execute("SET lock_timeout = 50")
+            with pytest.raises(exdbsql.OperationalError, match="lock timeout"):
+                worker.execute(INCREMENT)
+            for con in (holder, worker):
+                con.rollback()
+        assert not any("malformed" in cluster.log(node) for node in range(3))

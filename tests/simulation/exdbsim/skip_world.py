@@ -1,0 +1,104 @@
+"""Sessions that lock the first free keys of a list, beside those of the lock world. One node is far from the others.
+
+Without faults, a session gets no more keys than it wants, and each key that it skips has been held by another session
+since its statement began.
+"""
+
+from functools import partial
+
+from exdbsim.checks import Violation
+from exdbsim.lock_world import KEYS, LockWorld, Session, SimulatedHost
+from exdbsql.cluster.locks.table import GRANTED, LockRequest
+from exdbsql.schema.isolation.lock_modes import EXCLUSIVE
+
+FAR_NODE = 2
+FAR_MS = 25
+CANDIDATES = (*KEYS, 13, 14, 15)
+
+
+class SkippingSession(Session):
+    def make_plan(self, rng):
+        self.plan = [None]
+
+    def commit_if_free(self):
+        self.step()
+
+    def step(self):
+        if self.plan:
+            self.plan, self.began = [], self.world.now
+            self.claim(after=0)
+        else:
+            self.commit()
+
+    def claim(self, after):
+        rng = self.world.rng
+        request = self.pending = LockRequest(self.owner, self.space, rng.sample(CANDIDATES, 4), EXCLUSIVE, False)
+        request.most, request.after = rng.choice([1, 1, 2]), after
+        request.notify = partial(self.claimed, request)
+        self.service.client.acquire(request)
+        if rng.random() < 0.1:
+            self.later(partial(self.time_out, request), 40)
+
+    def claimed(self, request, outcome):
+        self.pending = None
+        granted = [key for key in request.order if key in request.keys] if outcome == GRANTED else []
+        if self.world.is_strict:
+            self.check(request, granted)
+        for key in granted:
+            self.hold(key, EXCLUSIVE)
+        if not granted:
+            self.later(self.end)
+        elif not request.after and self.world.rng.random() < 0.5:
+            self.later(partial(self.claim_again, granted, self.node.replica.core.applied))
+        else:
+            self.key, self.snapshot = granted[0], self.node.replica.core.applied
+            self.later(self.step)
+
+    def claim_again(self, gone, after):
+        """The granted rows have vanished."""
+        self.held = {}
+        self.service.client.unlock(LockRequest(self.owner, self.space, gone, EXCLUSIVE))
+        self.claim(after)
+
+    def check(self, request, granted):
+        if len(granted) > request.most:
+            raise Violation(f"session {self.owner} got too many keys: {granted}")
+        examined = request.order[: request.order.index(granted[-1])] if len(granted) == request.most else request.order
+        self.world.note_holders()
+        for key in set(examined) - set(granted):
+            times = [time for (owner, held), time in self.world.held_at.items() if held == key and owner != self.owner]
+            if max(times, default=-1) < self.began:
+                raise Violation(f"session {self.owner} skipped the free key {key}")
+
+
+class SkipWorld(LockWorld):
+    def __init__(self, seed, trace=False):
+        super().__init__(seed, trace)
+        self.held_at, self.holders = {}, []
+
+    def equip(self, node):
+        self.hosts[node.id] = SimulatedHost(self, node)
+        self.sessions += [Session(self, node, 0), SkippingSession(self, node, 1), SkippingSession(self, node, 2)]
+
+    def note_holders(self):
+        """A lock that a server had at the previous call may have lasted until now."""
+        holders = [(lock.owner, lock.key) for lock in self.locks() if lock.granted]
+        self.held_at.update(dict.fromkeys(self.holders + holders, self.now))
+        self.holders = holders
+
+    def turn(self, node):
+        super().turn(node)
+        if self.is_strict:
+            self.note_holders()
+
+    def travel(self, ends, action):
+        if FAR_NODE in ends:
+            self.at(FAR_MS, action)
+        else:
+            action()
+
+    def deliver_later(self, sender, to, message):
+        self.travel((sender, to), partial(super().deliver_later, sender, to, message))
+
+    def deliver_lock_frame(self, sender, target, ends, frame):
+        self.travel((sender.id, target.id), partial(super().deliver_lock_frame, sender, target, ends, frame))
