@@ -165,7 +165,8 @@ class QueryLocks:
     def _locked_in(self, table: LockedTable, rows: list[Row], newer: dict[int, dict[int, Row]]) -> list[Row]:
         """The result rows whose row in one store is now locked. See `_surviving` for `newer`."""
         txn, store, mode = self._txn, table.store, ROW_STRENGTHS[table.clause.strength]
-        rows = self._without_own_changes(table, rows)
+        if self._reader is not txn:
+            rows = self._without_own_changes(table, rows)
         if table.clause.option and rows:
             rows = self._claimed(rows, table, mode)
         keys = list(map(table.key, rows))
@@ -195,21 +196,19 @@ class QueryLocks:
     def _claimed(self, rows: list[Row], table: LockedTable, mode: int) -> list[Row]:
         """The rows that can be locked without a wait."""
         txn, store, keys = self._txn, table.store, list(map(table.key, rows))
-        if table.clause.skips and len(rows) > 1:
-            verdicts: list[bool] = []
-            while rest := keys[len(verdicts) :]:
-                verdicts += txn.locker.claim_first(txn, store, rest, mode, len(rest))
-            rows = list(compress(rows, verdicts))
-            return [row for row in rows if self._claims_moved(store, [table.key(row)], mode)] if store.moves else rows
         if txn.locker.claim(txn, store, keys, mode) and (not store.moves or self._claims_moved(store, keys, mode)):
             return rows
-        if table.clause.skips:
-            return []
-        raise OperationalError(
-            f'could not obtain lock on row in relation "{table.store.name}"',
-            sqlstate=sqlstate.LOCK_NOT_AVAILABLE,
-            hint="another transaction has changed it or selected it FOR UPDATE; SKIP LOCKED skips such rows",
-        )
+        if not table.clause.skips:
+            raise OperationalError(
+                f'could not obtain lock on row in relation "{table.store.name}"',
+                sqlstate=sqlstate.LOCK_NOT_AVAILABLE,
+                hint="another transaction has changed it or selected it FOR UPDATE; SKIP LOCKED skips such rows",
+            )
+        verdicts = [False] if len(rows) == 1 else []
+        while rest := keys[len(verdicts) :]:
+            verdicts += txn.locker.claim_first(txn, store, rest, mode, len(rest))
+        rows = list(compress(rows, verdicts))
+        return [row for row in rows if self._claims_moved(store, [table.key(row)], mode)] if store.moves else rows
 
     def _claims_moved(self, store: StoredTable, keys: list[Key], mode: int) -> bool:
         moved = [key for key in moved_keys(store, keys, self._snapshot).values() if key is not None]
@@ -226,13 +225,14 @@ class SkippingLocks(QueryLocks):
         spare: the spare rows of the first request. One row costs far less than a millisecond of the network.
     """
 
+    _error: Exception | None = None
+
     def __init__(self, txn: Transaction, reader: Transaction, tables: Sequence[LockedTable]) -> None:
         super().__init__(txn, reader, tables)
         locker = txn.given_values.locker
         self._reads_ahead = locker is not None and txn.isolation != SERIALIZABLE  # More reads could cause 40001.
         self.spare = self._spare = int(txn.locker.round_trip_ms) if self._reads_ahead else 0
         self._ahead: list[Row] = []
-        self._error: Exception | None = None
 
     def _next_rows(self, rest: Iterator[Row], count: int) -> list[Row]:
         if not self._reads_ahead:

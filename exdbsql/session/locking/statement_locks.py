@@ -318,7 +318,9 @@ class StatementLocks(LockOwner):
         """The rows that this node refuses to a claim without a request."""
         if transaction.former is not None:  # A replay must select the same rows.
             return {*keys}
-        found = written_by_others(self._engine.snapshots, transaction, store, keys).union(self._reserved(store, keys))
+        found = written_by_others(self._engine.snapshots, transaction, store, keys)
+        if store.reserved.keys or store.reserved.spilled:
+            found.update(self._reserved(store, keys))
         return found if self.waits else found | self._changed(transaction, store, keys, mode)
 
     def _changed(self, transaction: Transaction, store: StoredTable, keys: Sequence[Key], mode: int) -> set[Key]:
