@@ -94,7 +94,7 @@ class CostModel:
             counts_hops: whether a round trip below `NEAR_MS` has a cost.
         """
         elapsed_s, self._now = now - self._now, now
-        if any(load):
+        if any(map(Counter.total, load)):
             self._busy_at = now
         idle_commits = IDLE_COMMITS_PER_S * elapsed_s if now > self._busy_at + IDLE_S else 0
         nodes, latest = sorted(round_trips_ms), self._links(round_trips_ms)

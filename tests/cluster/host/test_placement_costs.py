@@ -44,8 +44,8 @@ class World:
 
     def run(self, seconds, clients, **options):
         for _ in range(round(seconds / TICK_S)):
-            commits = +Counter({node: self.commits(node, count) for node, count in clients.items()})
-            requests = +Counter({node: self.locks * count for node, count in commits.items()})
+            commits = Counter({node: self.commits(node, count) for node, count in clients.items()})
+            requests = Counter({node: self.locks * count for node, count in commits.items()})
             self.step(Load(requests, commits, Counter()), **options)
         return self
 
@@ -80,7 +80,7 @@ def test_clients_on_all_nodes_end_with_a_leader_near_its_quorum(seed):
 
 
 def test_an_idle_leader_moves_only_towards_a_quorum():
-    assert World(triangle(2, 100), leader=2).run(30, {}).run(100, {}).transfers in ([0], [1])
+    assert World(triangle(2, 100), leader=2).run(30, {0: 0}).run(100, {}).transfers in ([0], [1])
     assert World(triangle(100, 100), leader=2).run(300, {}).transfers == []
 
 
