@@ -157,7 +157,7 @@ class Session:
         self.notifications = locks.notifications
         self.notifications.pid, self.notifications.in_transaction = self.pid, lambda: block.is_open
         locks.end_session = self.terminate
-        self.settings.changed, locks.on_wait = self._apply_settings, self._note_lock_wait
+        self.settings.changed, locks.on_wait = self._apply_settings, self._note_wait
 
         # The methods that a part implements are bound here, which saves a call.
         self.run, self.run_many, self.run_batch = pipeline.run, pipeline.run_many, pipeline.run_batch
@@ -474,7 +474,7 @@ class Session:
             self.block.fail()
             raise
 
-    def _note_lock_wait(self) -> None:
+    def _note_wait(self) -> None:
         self.timer.note_wait()
         self.consistency.is_ahead = False
 

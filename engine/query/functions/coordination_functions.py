@@ -23,6 +23,8 @@ def _function(name: str, args: tuple[SqlType, ...], result: SqlType, *call: obje
     def run(session: Any, transaction: Any, *values: Any) -> Any:
         if session is None:
             raise NotSupportedError(f"{name} outside a session is not supported")
+        if call[0] == "advisory_lock":  # Even without a wait, it follows what the last holder has committed.
+            session.on_wait()
         outcome = session.call(transaction, *call, *values)
         return "" if is_void else outcome
 

@@ -26,6 +26,8 @@ def _sleep(transaction: Any, time: float | Interval | datetime) -> str:
         time = float(time.isoformat()) if isinstance(time, Infinite) else (time - now).total_seconds()
     end = monotonic() + (0 if isnan(time) else time)
     session = None if transaction is None else transaction.given_values.settings
+    if transaction is not None and transaction.given_values.locker is not None:
+        transaction.given_values.locker.on_wait()
     with nullcontext() if session is None else session.blocking():
         while (remaining := end - monotonic()) > 0:
             sleep(min(remaining, _SLICE_S))

@@ -19,13 +19,13 @@ The wait until the node is current is a *barrier*. Two rules save most barriers:
 1. Under a lease, a planned statement passes the unapplied entries that write no table of its footprint. The first
    snapshot above READ COMMITTED serves later statements too, so it passes none.
 2. A barrier serves all messages that had arrived before it began, and the routines that they call. It ends when the
-   session waits for a lock or calls a function that may wait, because a client can order a commit before that wait's end.
+   session waits for a lock, takes an advisory lock or sleeps, because a client can order a commit before that ends.
 
 Standalone databases and detached nodes meet both guarantees without communication.
 """
 
 from collections.abc import Collection
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.commands.configuration.settings import Settings
@@ -42,9 +42,6 @@ from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 if TYPE_CHECKING:
     from exdbsql.session.owner import SessionOwner
-
-_NEVER_WAIT: Final = frozenset({"nextval", "clock_timestamp", "uuidv7"})
-"""Any other volatile function may wait for another session, as ``pg_sleep`` and ``pg_try_advisory_lock`` can."""
 
 
 class Consistency:
@@ -142,9 +139,6 @@ class Consistency:
             self._is_current = False
         elif self.catches_up:
             self._catch_up_for(uses_replicated, planned)
-        called = planned.statement.volatile_functions.get() if self.is_ahead and planned is not None else None
-        if called and not called <= _NEVER_WAIT:
-            self.is_ahead = False
 
     def _catch_up_for(self, uses_replicated: bool, planned: PlannedStatement | None) -> None:
         block, replication = self._block, self._database.replication

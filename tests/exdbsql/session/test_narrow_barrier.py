@@ -398,6 +398,8 @@ PIPELINES = {
     "routine": (query(LOOP.format("") + ";" + "TABLE a;" * 5), 1, 1),
     "sleep": (query("TABLE a;" * 3 + "SELECT WHERE pg_sleep(0) IS NULL;" + "TABLE a;" * 2), 1, 2),
     "sleep in a routine": (query(LOOP.format("PERFORM pg_sleep(0);") + ";" + "TABLE a;" * 5), 1, 6),
+    "sleep in an expression": (query(LOOP.format("ASSERT pg_sleep(0) IS NOT NULL;") + ";" + "TABLE a;" * 5), 1, 6),
+    "advisory lock": (query("SELECT WHERE NOT pg_try_advisory_xact_lock(1);" + "TABLE a;" * 5), 1, 2),
 }
 
 
