@@ -1,7 +1,7 @@
 """The process with the clients of one node. Each client is a thread, and prints its events as lines of JSON.
 
-A line on standard input sets the mode: "write", "read" for no writes to the contended tables, or "drain" for only the
-queue's workers. The process ends with its input, or at the first error that no fault explains.
+A line on standard input sets the schema and the mode: "write", "read" for no writes to the contended tables, or "drain"
+for only the queue's workers. The process ends with its input, or at the first error that no fault explains.
 """
 
 import json
@@ -54,12 +54,18 @@ class Client:
         self.name, self.node, self.random = f"{name} of node {node}", node, Random(f"{seed} {node} {name}")
         self._ports, self._options, self._origin = ports, options, origin
         self._connections, self._serials = {}, count()
+        self.schema, self._search_paths = "", {}
 
     def connection(self, node=None):
         port = self._ports[self.node if node is None else node]
         if port not in self._connections:
             url = f"postgresql://exdb@127.0.0.1:{port}/exdb?connect_timeout=10"
             self._connections[port] = psycopg.connect(url, options=self._options)
+            self._search_paths[port] = ""
+        if self._search_paths[port] != self.schema:
+            self._connections[port].execute(f"SET search_path = {self.schema}")
+            self._connections[port].commit()
+            self._search_paths[port] = self.schema
         return self._connections[port]
 
     def new_token(self):
@@ -92,7 +98,8 @@ class Client:
         if event.error:
             self.connection().rollback()
 
-    def run(self, workload):
+    def run(self, workload, schema):
+        self.schema = schema
         try:
             workload(self)
         except FAULT_ERRORS:
@@ -104,12 +111,12 @@ def main():
     settings = json.loads(sys.argv[1])
     shop_client.set_up(settings["ports"][settings["node"]], settings["options"])
     logging.getLogger("psycopg").setLevel(logging.ERROR)  # It warns of each pipeline that a fault breaks.
-    mode, stop = "", threading.Event()
+    schema, mode, stop = "", "", threading.Event()
 
     def repeat(client, modes, choices):
         while not stop.wait(client.random.uniform(0, 2 * PAUSE_S)):
             if mode in modes:
-                client.run(client.random.choice(choices))
+                client.run(client.random.choice(choices), schema)
 
     def fail(failure):
         traceback.print_exception(failure.exc_value)
@@ -122,7 +129,7 @@ def main():
     for thread in threads:
         thread.start()
     for line in sys.stdin:
-        mode = line.strip()
+        schema, mode = line.split()
     stop.set()
     for thread in threads:
         thread.join()

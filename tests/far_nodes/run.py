@@ -10,7 +10,7 @@ import sys
 import threading
 import time
 from contextlib import ExitStack, contextmanager
-from itertools import product
+from itertools import cycle, product
 from pathlib import Path
 from random import Random
 
@@ -23,6 +23,8 @@ from .history import OK, Event, Fault, History, Solo
 
 ROOT = Path(__file__).resolve().parents[2]
 DEADLINE_S = 120
+NEAR_WEIGHT_S = 0.015
+"""A follower writes alone in proportion to its round trip plus this, because only a distant one can borrow locks."""
 FAULTS = "kill", "pause", "network cut", "link cut", "transfer", "none"
 TARGETS = "sole writer", "sole writer", "leader", "any"
 
@@ -34,12 +36,15 @@ class Run:
         self.cluster, self.history = cluster, History()
         self._seed, self._options, self._random = seed, options, Random(seed)
         self._processes, self._successes = [], {}
+        self._schemas = cycle(workloads.SCHEMAS)
+        self._schema = next(self._schemas)
 
     def perform(self, duration_s, faults=FAULTS):
         """Create the tables, run rounds for at least `duration_s`, and complete the history."""
         leader = self.cluster.leader()
-        for sql in workloads.schema(duration_s):
-            self.cluster.sql(leader, sql)
+        for schema in workloads.SCHEMAS:
+            definitions = ";".join(workloads.definitions(duration_s))
+            self.cluster.sql(leader, f"CREATE SCHEMA {schema}; SET search_path = {schema}; {definitions}")
         port = str(self.cluster.client_ports[leader])
         subprocess.run([sys.executable, "-m", "tests.far_nodes.shop_client", port], cwd=ROOT, check=True)
         with self._clients():
@@ -50,21 +55,23 @@ class Run:
                 rounds = rounds or self._random.sample(plan := list(product(faults, TARGETS)), len(plan))
                 self._round(*rounds.pop())
         with self._clients():  # The producers have ended, so no job can follow the last one.
-            for node in NODES:
-                self._set_mode(node, "drain")
-            eventually(lambda: not self.cluster.sql(0, "SELECT 1 FROM job LIMIT 1"), "all jobs are done", DEADLINE_S)
+            for schema in workloads.SCHEMAS:
+                self._drain(schema)
         self._read_tables()
 
     def wrong_tables(self):
         """Yield each violated invariant, and each table that differs between the nodes."""
-        for violation, query in (workloads.INVARIANTS | shop_client.INVARIANTS).items():
-            if rows := self.cluster.sql(0, query):
-                yield f"{violation}: {rows[:10]}"
-        tables = self.cluster.sql(0, "SELECT tablename FROM pg_tables WHERE schemaname = 'public'")
-        assert len(tables) > len(workloads.TOKEN_TABLES)
-        for (table,) in tables:
-            if table != "parted" and len(self.cluster.digests(table)) > 1:  # Its partitions have the rows.
-                yield f"the nodes differ in {table}"
+        invariants = dict.fromkeys(workloads.SCHEMAS, workloads.INVARIANTS) | {"public": shop_client.INVARIANTS}
+        for schema, queries in invariants.items():
+            with self.cluster.connect(0, options=f"-c search_path={schema}") as connection:
+                for violation, query in queries.items():
+                    if rows := connection.execute(query).fetchall():
+                        yield f"{violation} in {schema}: {rows[:10]}"
+            tables = self.cluster.sql(0, "SELECT tablename FROM pg_tables WHERE schemaname = %s", [schema])
+            assert tables
+            for (table,) in tables:
+                if table != "parted" and len(self.cluster.digests(f"{schema}.{table}")) > 1:  # It has no rows itself.
+                    yield f"the nodes differ in {schema}.{table}"
 
     def _round(self, name, target):
         random = self._random
@@ -89,13 +96,15 @@ class Run:
 
     def _write_alone(self):
         leader = self.cluster.leader()
-        writer = self._random.choice([node for node in NODES if node != leader])
+        links = self.cluster.links.round_trips_s
+        distances = {node: links[frozenset({node, leader})] for node in NODES if node != leader}
+        (writer,) = self._random.choices(list(distances), [NEAR_WEIGHT_S + seconds for seconds in distances.values()])
+        self._schema = next(self._schemas)
         self._set_writers([writer])
         began = time.monotonic()
         time.sleep(self._random.uniform(4, 8))
         if self.cluster.leader() == leader:
-            round_trip_s = self.cluster.links.round_trips_s[frozenset({writer, leader})]
-            self.history.solos.append(Solo(writer, round_trip_s, began, time.monotonic()))
+            self.history.solos.append(Solo(writer, distances[writer], began, time.monotonic()))
         return writer
 
     @contextmanager
@@ -143,7 +152,7 @@ class Run:
 
     def _set_mode(self, node, mode):
         assert self._processes[node].poll() is None, f"the clients of node {node} have failed"
-        print(mode, file=self._processes[node].stdin, flush=True)
+        print(self._schema, mode, file=self._processes[node].stdin, flush=True)
 
     def _await_progress(self):
         start = time.monotonic()
@@ -156,10 +165,17 @@ class Run:
             assert time.monotonic() < start + DEADLINE_S, f"no success within {DEADLINE_S} s: {late}"
             time.sleep(0.1)
 
+    def _drain(self, schema):
+        self._schema = schema
+        for node in NODES:
+            self._set_mode(node, "drain")
+        eventually(lambda: not self.cluster.sql(0, f"SELECT 1 FROM {schema}.job LIMIT 1"), "no job", DEADLINE_S)
+
     def _read_tables(self):
         history, sql = self.history, self.cluster.sql
-        for table in workloads.COUNTER_TABLES:
-            history.counters |= {f"{table} {row}": value for row, value in sql(0, f"SELECT id, v FROM {table}")}
-        for table in workloads.TOKEN_TABLES:
-            history.tokens += [token for (token,) in sql(0, f"SELECT token FROM {table}")]
+        for schema, table in product(workloads.SCHEMAS, workloads.COUNTER_TABLES):
+            for row, value in sql(0, f"SELECT id, v FROM {schema}.{table}"):
+                history.counters[workloads.counter_name(schema, table, row)] = value
+        for schema, table in product(workloads.SCHEMAS, workloads.TOKEN_TABLES):
+            history.tokens += [token for (token,) in sql(0, f"SELECT token FROM {schema}.{table}")]
         history.orders = {key for (key,) in sql(0, "SELECT id FROM shop_order")}

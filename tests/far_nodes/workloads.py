@@ -8,6 +8,8 @@ from contextlib import nullcontext
 
 from psycopg.errors import ForeignKeyViolation, UniqueViolation
 
+SCHEMAS = [f"copy_{number}" for number in range(8)]
+"""Each has all tables. They take turns, because the leader hardly lends a table whose loans it has often recalled."""
 ROWS = 6
 COUNTER_TABLES = "account", "probe", "rare", "parted"
 """`account` is contended. Each row of the others has one writer, and `rare` is seldom written."""
@@ -15,7 +17,7 @@ RACES_PER_S = 4
 """The clients of all nodes derive a key from the time, so that they race for the same one."""
 
 
-def schema(duration_s):
+def definitions(duration_s):
     for table in COUNTER_TABLES:
         is_parted = table == "parted"
         yield f"CREATE TABLE {table} (id int PRIMARY KEY, v int NOT NULL) {'PARTITION BY RANGE (id)' * is_parted}"
@@ -78,6 +80,10 @@ READS = {
 UNRELATED_READ = "SELECT id FROM constant WHERE id = 0"
 
 
+def counter_name(schema, table, row):
+    return f"{schema}.{table} {row}"
+
+
 def _read(client, node, table, row, context="alone"):
     way = client.random.choice(list(READS))
     connection = client.connection(node)
@@ -88,7 +94,7 @@ def _read(client, node, table, row, context="alone"):
             if context in ("REPEATABLE READ", "pipeline"):
                 connection.execute(UNRELATED_READ)
             cursor = connection.execute(READS[way].format(table=table), [row])
-        event.counters[f"{table} {row}"] = cursor.fetchone()[0]
+        event.counters[counter_name(client.schema, table, row)] = cursor.fetchone()[0]
 
 
 def read_any_counter(client):
@@ -112,7 +118,7 @@ def read_after_commit(distance, client):
 
 
 def _increment(client, table, rows):
-    connection, names = client.connection(), [f"{table} {row}" for row in rows]
+    connection, names = client.connection(), [counter_name(client.schema, table, row) for row in rows]
     with client.event("increment", way="v = v + 1", counters=dict.fromkeys(names)) as event:
         cursor, update = connection.cursor(), f"UPDATE {table} SET v = v + 1 WHERE id = %s RETURNING v"
         cursor.executemany(update, [[row] for row in rows], returning=True)
@@ -129,15 +135,15 @@ def increment_in_pipeline(client):
 def increment_with_autocommit(client):
     connection, row = client.connection(), client.random.randrange(ROWS)
     sql = client.random.choice(["UPDATE account SET v = v + 1 WHERE id = %s RETURNING v", "SELECT add_one(%s)"])
-    connection.autocommit = True
-    with client.event("increment", way=sql, counters={f"account {row}": None}) as event:
-        (event.counters[f"account {row}"],) = connection.execute(sql, [row]).fetchone()
+    name, connection.autocommit = counter_name(client.schema, "account", row), True
+    with client.event("increment", way=sql, counters={name: None}) as event:
+        (event.counters[name],) = connection.execute(sql, [row]).fetchone()
     connection.autocommit = False
 
 
 def read_modify_write(client):
     connection, row = client.connection(), client.random.randrange(ROWS)
-    name = f"account {row}"
+    name = counter_name(client.schema, "account", row)
     with client.event("increment", way="FOR UPDATE", counters={name: None}, lock=name) as event:
         (value,) = connection.execute("SELECT v FROM account WHERE id = %s FOR UPDATE", [row]).fetchone()
         granted = time.monotonic()
@@ -150,7 +156,7 @@ def read_modify_write(client):
 def write_under_lock(client):
     """Take the next turn. No common row or constraint keeps two transactions from the same one, only the lock."""
     connection, row = client.connection(), client.random.randrange(2)
-    with client.event("guarded write", token=client.new_token(), lock=f"guard {row}") as event:
+    with client.event("guarded write", token=client.new_token(), lock=f"{client.schema}.guard {row}") as event:
         connection.execute("SELECT id FROM guard WHERE id = %s FOR UPDATE", [row])
         granted = time.monotonic()
         (last,) = connection.execute("SELECT coalesce(max(number), 0) FROM turn WHERE guard = %s", [row]).fetchone()
