@@ -1,7 +1,8 @@
 """Counts the round trips for which a transaction waits, including its commit, beside PostgreSQL with quorum standbys.
 
-Each transaction runs with and without a long delay between the servers. The count is the difference in time, divided by
-the delay. Requests that are in flight together thus count once.
+Each transaction runs with a long delay between the servers, and without it on the leader or the primary. The count is
+the difference in time, divided by the delay. Requests that are in flight together thus count once. A follower without a
+delay is no baseline, because it sends lock requests that a distant one saves.
 """
 
 import argparse
@@ -31,16 +32,15 @@ class Column(NamedTuple):
 def measure(
     columns: list[Column], network: DelayedNetwork, works: list[Work], options: argparse.Namespace
 ) -> Iterator[list[float]]:
-    """Yield the counts of each column."""
-    network.round_trip_s, delay_s, undelayed = 0, options.delay_ms / 1000, {}
-    for url in dict.fromkeys(column.url for column in reversed(columns)):
-        with Client(url) as client:
-            undelayed[url] = [client.median_seconds(work, options.rounds, options.seconds / 5) for work in works]
+    """Yield the counts of each column. The last one is that of the leader or the primary."""
+    network.round_trip_s, delay_s = 0, options.delay_ms / 1000
+    with Client(columns[-1].url) as client:
+        undelayed = [client.median_seconds(work, options.rounds, options.seconds / 2) for work in works]
     network.round_trip_s = delay_s
     for column in columns:
         time.sleep(SETTLING_S)
         counts = []
-        for work, base_s in zip(works, undelayed[column.url], strict=True):
+        for work, base_s in zip(works, undelayed, strict=True):
             with column.beside(work), Client(column.url) as client:
                 counts.append(max(0, client.median_seconds(work, options.rounds, options.seconds) - base_s) / delay_s)
         yield counts
