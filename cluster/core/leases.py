@@ -109,7 +109,7 @@ class Grants:
 
     Attributes:
         holders: the end of each grant, by node. A renewal counts from the next tick.
-        allows_long: whether the cluster's feature level allows long leases. The host sets it.
+        allows_long: whether all members know long leases. The host sets it.
     """
 
     def __init__(self, core: Core) -> None:

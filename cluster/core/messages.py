@@ -257,7 +257,7 @@ class LeaderCheck(NamedTuple):
 
 
 class LongLeaderCheck(NamedTuple):
-    """A LeaderCheck that backs a long lease. It needs feature level 5."""
+    """A LeaderCheck that backs a long lease. See `Grants.allows_long`."""
 
     cluster: int
     term: int

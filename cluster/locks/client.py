@@ -146,9 +146,9 @@ class LockClient:
 
     def _grant_under_loans(self, requests: tuple[LockRequest, ...]) -> bool:
         """Grant all the requests, or return False (R22 b)."""
-        if not all(map(self._loans.use, requests)):
-            return False
         first = requests[0]
+        if first.refuses_loans or not all(map(self._loans.use, requests)):
+            return False
         if first.most:
             held = self._keys_of_rivals(first, awaited=False)
             free = (key for key in first.order if not any(key in keys for keys in held))
@@ -295,6 +295,8 @@ class LockClient:
         while self._unapplied:  # the new leader's log may never reach their positions
             owner, entry = self._unapplied.popitem()
             self._pending[owner] = entry
+            if (first := entry[1][0]).most:  # The new server may choose other keys.
+                first.keys = {*first.order}
         self._reclaim()
         for _, requests in list(self._pending.values()):
             self.acquire(*requests)

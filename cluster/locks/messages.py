@@ -55,12 +55,12 @@ _NEW_ROWS: Final = -REPLACED
 
 
 def to_wire(request: LockRequest) -> Message:
-    """Encode a request without its node id. Only a server of feature level 5 knows the last three fields."""
+    """Encode a request without its node id. Only a server of feature level 5 knows the last four fields."""
     mode = _NEW_ROWS if request.is_new else request.mode
     keys = request.order if request.most or len(request.order) == len(request.keys) else request.keys
     fields = (request.owner[1], request.space, tuple(keys), mode, request.waits, request.for_session, request.lease_s)
-    if request.most or request.on_blocked:
-        return (*fields, request.most, request.after, request.on_blocked is not None)
+    if request.most or request.on_blocked or request.refuses_loans:
+        return (*fields, request.most, request.after, request.on_blocked is not None, request.refuses_loans)
     return fields
 
 
@@ -72,10 +72,11 @@ def value_locks(owner: Owner, spaces: Iterable[Space], values: range) -> list[Lo
 def from_wire(node_id: int, fields: Message) -> LockRequest:
     """Decode a request of a node. Malformed fields raise TypeError or ValueError."""
     if len(fields) > _BASIC_FIELDS:
-        request, (most, after, is_timed) = from_wire(node_id, fields[:_BASIC_FIELDS]), fields[_BASIC_FIELDS:]
+        request = from_wire(node_id, fields[:_BASIC_FIELDS])
+        most, after, is_timed, refuses_loans = fields[_BASIC_FIELDS:]
         if most < 0 or (most and request.waits):
             raise ValueError(f"invalid number of free keys {most!r}")
-        request.most, request.after = int(most), int(after)
+        request.most, request.after, request.refuses_loans = int(most), int(after), bool(refuses_loans)
         request.on_blocked = bool if is_timed else None  # The server replaces the function.
         return request
     session, space, keys, mode, waits, for_session, lease_s = fields

@@ -278,7 +278,7 @@ class LockServer:
         elif (outcome := self.table.acquire(requests)) == WAITING:
             self.table.notify_later(owner, partial(self._answer, first, number))
         else:
-            if outcome == GRANTED and owner[0] in self.loans.far_nodes:
+            if outcome == GRANTED and owner[0] in self.loans.far_nodes and not first.refuses_loans:
                 self.loans.lend(requests)  # First, so that the session's next request finds the loan.
             self._answer(first, number, outcome)
 
@@ -300,7 +300,7 @@ class LockServer:
         if isinstance(answer, Drawn):
             new_rows = messages.value_locks(owner, spaces, answer.values)
             for request in new_rows:
-                request.is_new = True
+                request.is_new = answer.number == 1  # The session checks a single key, but not many.
             if self.loans.far_nodes:
                 self.loans.note(new_rows)
             if (requests := requests + new_rows) and self.table.are_free(requests):

@@ -104,10 +104,11 @@ class LockRequest:
         after: with `most`, a log position or 0. The server also skips keys that commits have released after it.
         on_blocked: receives True when the request waits for another session, and False if only its position is missing.
         is_new: whether it is for keys that no row has.
+        refuses_loans: whether the grant must come from the leader, so that it brings the node up to date.
         passes_own_loans: whether its node keeps it apart from the locks that it grants itself.
     """
 
-    overtakes = is_overdue = is_new = passes_own_loans = False
+    overtakes = is_overdue = is_new = refuses_loans = passes_own_loans = False
     reserved: Collection[Hashable] = ()
     rest: Sequence["LockRequest"] = ()
     writers: set[Owner] | None = None
@@ -156,7 +157,7 @@ class LockRequest:
         """Whether an earlier request, which waits, must be granted first."""
         if other.space != self.space or not self.conflicts(other.mode, other.keys):
             return False
-        if AWAIT_WRITERS in (self.mode, other.mode):
+        if AWAIT_WRITERS in (self.mode, other.mode) or not (other.waits or other.space == RELATIONS):
             return False
         are_rows = self.mode & (ROW_LOCKS | PROBE) and other.mode & (ROW_LOCKS | PROBE)
         return not are_rows or ALL in other.reserved or not self.keys.isdisjoint(other.reserved)
@@ -498,6 +499,7 @@ class LockTable:
             if (
                 heir is not None
                 and request.waits
+                and request.on_blocked is None
                 and heir.keys == request.keys
                 and heir.space == request.space
                 and request.mode & ROW_LOCKS & CONFLICTS[heir.mode]
@@ -580,7 +582,7 @@ class LockTable:
         """A shortest cycle of requests from `start`, each waiting for the owner of the next; empty if there is none."""
         paths, seen = [[start]], {start.owner}
         for path in paths:
-            for owner in self.blockers(path[-1].owner):
+            for owner in self.blockers(path[-1].owner) if path[-1].waits else ():  # It awaits only a loan.
                 if owner == start.owner:
                     return path
                 if owner not in seen and owner in self._waiting:

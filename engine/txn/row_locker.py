@@ -64,8 +64,8 @@ class RowLocker(Protocol):
     def reach_server(self, space: Space) -> None:
         """Bring this node up to date with the transactions that have released locks in a space."""
 
-    def unlock(self, needs: Sequence[Need]) -> None:
-        """Release locks of the latest request."""
+    def unlock(self, needs: Sequence[Need], position: int) -> None:
+        """Release those of the locks that were taken since a position."""
 
     @property
     def position(self) -> int:
@@ -87,7 +87,7 @@ class RowLocker(Protocol):
         """
 
     def applied_since(self, position: int) -> int:
-        """The log position that this node has applied, or 0 unless the leader has granted a lock since `position`."""
+        """The log position that this node has applied, or 0 unless it has got a cluster-wide lock since `position`."""
 
     @property
     def round_trip_ms(self) -> float:

@@ -1,6 +1,6 @@
 """The lock step of a statement with waiting locks. The statement continues after a wait, and never runs again.
 
-A grant brings this node up to date with the previous holder, but not with other commits. If that holder has changed a locked row, READ COMMITTED
+A grant brings this node up to date with the previous holder. If that holder has changed a locked row, READ COMMITTED
 goes on with the newest version. The higher isolation levels fail with 40001.
 """
 
@@ -61,7 +61,7 @@ def lock_rows(
             raise constraints.write_conflict(store, key, None)
         txn.note_newer(store, key, row)
     if gone := {key for key, row in changed.items() if row is None}:  # Their locks would delay new rows.
-        txn.locker.unlock([(rows_of(store), gone, mode)])
+        txn.locker.unlock([(rows_of(store), gone, mode)], txn.locker.position - 1)
     return changed
 
 

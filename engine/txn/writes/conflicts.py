@@ -14,6 +14,7 @@ from exdbsql.engine.txn.row_locker import NEW_KEY, Need
 from exdbsql.engine.txn.row_locks import catch_up, changed_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.rows import newer_holders
+from exdbsql.schema.isolation.lock_modes import REPLACED
 from exdbsql.schema.threads.preemption import give_way, preempted
 
 _LARGEST_BATCH: Final = 1024
@@ -120,6 +121,8 @@ def _try_lock(txn: Transaction, store: StoredTable, arbiters: tuple[str, ...], r
         return True
     changed = [*changed_rows(txn, store, existing, mode, txn.snapshot)]
     taken = _taken_since_snapshot(txn, store, arbiters, keys, values)
+    if keys and not taken and (stored := {*store.changed_keys(txn.snapshot, keys)}):
+        locker.unlock([(rows_of(store), stored, REPLACED)], position)  # NEW_KEY must not stay on a stored row.
     if not (changed or taken):
         return True
     if not catch_up(txn):

@@ -269,8 +269,9 @@ class SessionCoordination(SessionLocks):
                 replication.require_quorum()
                 return
             except NoQuorumError:
-                allowance_s = replication.node.round_trips.voters_allowance_ms() / 1000
-                if self.epoch is None or polls >= round((RECONNECT_S + allowance_s) / POLL_S):
+                if self.epoch is None:
+                    raise
+                if polls >= round((RECONNECT_S + replication.node.round_trips.voters_allowance_ms() / 1000) / POLL_S):
                     raise
                 polls += 1
                 self.pause()

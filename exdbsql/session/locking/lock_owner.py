@@ -72,6 +72,7 @@ class LockOwner:
     Attributes:
         active: whether `end` must be called after the transaction.
         waits: whether `row_locks` is ``wait``.
+        reads_locally: whether `read_consistency` is ``local``. Its constraint checks then rely on the leader's grants.
         epoch: the lock epoch on which the transaction depends, or None.
         counters: those of the session's database.
         awaited: the requests for which the session waits, and the wall-clock time at which the wait began.
@@ -111,7 +112,7 @@ class LockOwner:
     def __init__(self, manager: LockManager, engine: Engine, running: Cancellation) -> None:
         self.manager = manager
         self.owner = manager.new_owner()
-        self.active = self.waits = False
+        self.active = self.waits = self.reads_locally = False
         self.epoch: Epoch | None = None
         self._epoch_client: LockClient | None = None
         self.counters = DatabaseCounters()
@@ -292,11 +293,16 @@ class LockOwner:
             if not (held := self._held_keys(request.space, request.mode)).isdisjoint(request.keys):
                 # Undoing the draw must not release a key that the transaction has locked before.
                 request = LockRequest(self.owner, request.space, request.keys - held, request.mode)
-            if outcome == GRANTED:
+            if outcome == GRANTED and not self._is_for_stored_row(request):
                 self._record(cluster, [request])
-            else:  # a new leader has refused them
+            else:
                 cluster.unlock(request)
         return answer
+
+    def _is_for_stored_row(self, drawn: LockRequest) -> bool:
+        """Whether a single drawn key has a row. Its lock may then have passed a loan of KEY_SHARE (R22 f)."""
+        store = self._engine.tables_by_id.get(drawn.space[1]) if len(drawn.keys) == 1 else None
+        return store is not None and store.newest(*drawn.keys) is not None
 
     def acquire_for_session(self, space: Space, key: Hashable, mode: int, *, waits: bool = True) -> bool:
         """Take a cluster-wide lock that outlasts transactions. The session must not hold it already."""
@@ -318,6 +324,7 @@ class LockOwner:
             else:
                 if self.lock_timeout_s < inf and _is_timed(requests[0]) and self._engine.has_level_5():
                     timer = _LockTimer(self.lock_timeout_s, requests)
+                requests[0].refuses_loans = self.reads_locally and self._engine.has_level_5()
                 outcome = self._running.shielded(locks.acquire, requests)  # The call may run the node's replica.
             if isinstance(outcome, Call):
                 outcome = self._wait(locks, requests, outcome, timer)

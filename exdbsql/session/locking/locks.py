@@ -104,6 +104,7 @@ class SessionLocks(StatementLocks):
     def refresh(self, settings: Settings) -> None:
         """Apply changed settings."""
         self.waits = settings.get("row_locks") == "wait"
+        self.reads_locally = settings.get("read_consistency") == "local"
         self.manager.note_mode(self.owner, waits=self.waits)
         self.lock_timeout_s = milliseconds(settings.get("lock_timeout")) / 1000 or inf
 

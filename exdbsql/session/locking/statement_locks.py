@@ -243,10 +243,10 @@ class StatementLocks(LockOwner):
         if self._is_replicated(space[1]):
             self._reach_leader()
 
-    def unlock(self, needs: Sequence[Need]) -> None:
-        """Release locks of the latest request."""
+    def unlock(self, needs: Sequence[Need], position: int) -> None:
+        """Release those of the locks that were taken since a position."""
         keys = {(space, mode): keys for space, keys, mode in needs}
-        self._unlock_some(self.position - 1, lambda space, mode, key: key in keys.get((space, mode), ()))
+        self._unlock_some(position, lambda space, mode, key: key in keys.get((space, mode), ()))
 
     def claim(self, transaction: Transaction, store: StoredTable, keys: Sequence[Key], mode: int) -> bool:
         """Lock all the rows without waiting, or return False and lock none. An optimistic session refuses changed rows."""

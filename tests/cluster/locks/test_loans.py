@@ -260,3 +260,61 @@ def test_each_recall_doubles_the_quiet_time_until_recalls_cease(cluster):
     assert [recall_and_wait(factor * QUIET_S) for factor in waits] == [False, True] * 3
     cluster.wait(3 * LONGEST_QUIET_S)
     assert recall_and_wait(1.1 * QUIET_S)
+
+
+def borrowed_and_unreported(cluster, key):
+    """Node 1 has granted A a key, and its messages are held back."""
+    cluster.lock(A, [0])
+    cluster.paused = {1}
+    assert cluster.lock(A, [key]) == "borrowed"
+
+
+def resume(cluster):
+    cluster.paused = set()
+    cluster.deliver()
+
+
+def test_a_session_with_local_reads_neither_gets_nor_uses_a_loan(cluster):
+    assert (cluster.lock(A, [1], refuses_loans=True), cluster.loans()) == (GRANTED, set())
+    cluster.lock(A2, [2])
+    assert (cluster.lock(A, [3], refuses_loans=True), cluster.loans()) == (GRANTED, {(1, UPDATED)})
+
+
+def test_each_waiter_for_a_recalled_row_learns_that_it_waits_for_a_session(cluster):
+    borrowed_and_unreported(cluster, 1)
+    first, second = [], []
+    cluster.ask(B, [2], on_blocked=first.append)
+    cluster.ask(NEAR, [2], on_blocked=second.append)
+    cluster.deliver()
+    assert first == second == []
+    resume(cluster)
+    assert (first, second) == ([False], [True])
+
+
+@pytest.mark.parametrize("options", [{}, {"most": 1}], ids=["NOWAIT", "SKIP LOCKED"])
+def test_a_request_that_only_awaits_a_recall_is_in_no_deadlock(cluster, options):
+    cluster.lock(NEAR, [1], space=OTHER_ROWS)
+    borrowed_and_unreported(cluster, 1)
+    waiting, refused = cluster.ask(A, [1], space=OTHER_ROWS), cluster.ask(NEAR, [1], waits=False, **options)
+    cluster.deliver()
+    resume(cluster)
+    assert (waiting.outcomes, refused.outcomes) == ([], [BUSY])
+
+
+def test_no_request_queues_behind_skip_locked(cluster):
+    borrowed_and_unreported(cluster, 1)
+    skipping, commit = cluster.ask(NEAR, [1, 2], waits=False, most=1), cluster.ask(B, [1], modes.COMMIT)
+    cluster.deliver()
+    resume(cluster)
+    cluster.release(A)
+    assert (skipping.keys, commit.outcomes) == ({2}, [GRANTED])
+
+
+def test_a_repeated_skip_locked_awaits_all_its_candidates_again(cluster):
+    cluster.position_for = lambda *_: 1
+    request = cluster.ask(A, [1, 2], FOR_UPDATE, waits=False, most=1)
+    cluster.deliver()
+    assert (request.keys, request.outcomes) == ({1}, [])
+    cluster.clients[1].connect((1, 9))
+    cluster.clients[1].receive((messages.LEND, 1, ROWS, KEY_SHARE, 0))
+    assert not cluster.ask(A2, [2], KEY_SHARE).outcomes

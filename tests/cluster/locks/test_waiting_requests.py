@@ -42,7 +42,7 @@ def test_a_lock_on_all_keys_leaves_only_those_that_it_has_passed():
 @pytest.mark.parametrize("fields", [(False, False, 0.0, -1, 0, False), (True, False, 0.0, 1, 0, False)])
 def test_an_invalid_number_of_keys_is_refused(fields):
     with pytest.raises(ValueError, match="invalid number of free keys"):
-        messages.from_wire(0, (1, ROWS, (1,), modes.FOR_UPDATE, *fields))
+        messages.from_wire(0, (1, ROWS, (1,), modes.FOR_UPDATE, *fields, False))
 
 
 @pytest.mark.parametrize(

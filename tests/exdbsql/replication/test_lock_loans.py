@@ -17,6 +17,8 @@ pytestmark = pytest.mark.slow
 SCHEMA = """
 CREATE TABLE parent (id int PRIMARY KEY, name text UNIQUE, n int);
 CREATE TABLE child (id int PRIMARY KEY, parent int REFERENCES parent ON DELETE CASCADE);
+CREATE TABLE numbered (id serial PRIMARY KEY, n int);
+CREATE TABLE note (numbered int REFERENCES numbered);
 """
 
 
@@ -85,6 +87,24 @@ def test_only_the_first_statement_asks_the_leader(cluster, requests, sql):
     requests.clear()
     assert [con.execute(sql, [key]).rowcount for key in range(2, 12)] == [1] * 10
     assert not requests
+
+
+def test_a_session_with_local_reads_asks_the_leader_each_time(cluster, requests):
+    """Its deferred foreign keys would otherwise miss the rows that other nodes have just committed."""
+    current, local = connect(cluster, 1), connect(cluster, 1)
+    local.execute("SET read_consistency = local")
+    for key, con in enumerate([current, local, local, current], 1):
+        con.execute("UPDATE parent SET n = 1 WHERE id = ?", [key])
+    assert requests == [1, 1, 1]
+
+
+def test_the_lock_of_a_drawn_key_does_not_cover_a_stored_row(cluster):
+    leader, borrower = connect(cluster, 0), connect(cluster, 1)
+    run(leader, "SET sequence_allocation = ordered; SET lock_timeout = 50; INSERT INTO numbered VALUES (1, 0), (9, 0)")
+    run(borrower, "INSERT INTO note VALUES (9); BEGIN; INSERT INTO note VALUES (1)")
+    run(leader, "BEGIN; INSERT INTO numbered VALUES (100, nextval('numbered_id_seq'))")
+    assert state_of(leader, "DELETE FROM numbered WHERE id = 1") == "55P03"
+    borrower.execute("COMMIT")
 
 
 def test_a_cluster_below_level_5_has_no_borrowers(cluster, monkeypatch):
