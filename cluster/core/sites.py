@@ -28,9 +28,6 @@ LEADER_TIMEOUT_BEATS: Final = 5
 DOUBT_BEATS: Final = 2
 """After so many, a site must confirm its advisory locks. The leader begins to revoke them half an interval later."""
 
-SLOWEST_BYTES_PER_MS: Final = 16
-"""The rate that a site assumes for its link before it resends proposals."""
-
 SITES_PER_RETRY: Final = 100
 """With more sites than this, the interval between batches grows in proportion."""
 
@@ -154,7 +151,3 @@ class Sites:
             for member in hello.configuration.members:
                 if member.rank and member.addr and member.node_id != c.id:
                     c.learn_peer(member)
-
-    def proposal_retry_ms(self, size_bytes: int) -> int:
-        """How long a site waits for proposals of this total size to return as entries (rule 4)."""
-        return LEADER_TIMEOUT_BEATS * self.core.config.site_heartbeat_ms + 2 * size_bytes // SLOWEST_BYTES_PER_MS

@@ -23,6 +23,7 @@ from exdbsql.cluster.core.phases import ENDED, IN_CLUSTER, LEADER, NORMAL, STOPP
 from exdbsql.cluster.core.raft import Core
 from exdbsql.cluster.core.ready import Checkpoint, Ready, Save, Stopped
 from exdbsql.cluster.core.settings import ReplicaConfig
+from exdbsql.cluster.core.sites import LEADER_TIMEOUT_BEATS
 from exdbsql.cluster.replica.agreements import (
     BARRIER,
     CHECKED,
@@ -60,8 +61,8 @@ class Replica:
         """Whether `ready()` may have work for the host."""
         self.unleased_reads = 0
         """The number of reads that had to ask the leader. The host resets it."""
-        self._outbox = Outbox()
-        self._retry_ms = 4 * config.election_ms
+        self._outbox = Outbox(config.hub_only)
+        self._retry_ms = LEADER_TIMEOUT_BEATS * config.site_heartbeat_ms if config.hub_only else 4 * config.election_ms
         self._put_off = False
         """Whether the last turn postponed applying. The next turn applies even if it has messages, as during a snapshot."""
         self.applier = Applier(config, state_machine, self._outbox)
@@ -128,7 +129,7 @@ class Replica:
         self.has_ready = True
         self.applier.check.forget(node_id)
         self.core.connected(node_id, incarnation, is_site, reports_health)
-        if self.config.hub_only and self.core.leader in (None, node_id):
+        if self.core.leader in (None, node_id):
             self._outbox.resend()
 
     def peer_disconnected(self, node_id: int) -> None:
@@ -500,14 +501,11 @@ class Replica:
             self._begin_incarnation()
         elif core.role == LEADER:
             if core.leading.accepts():
-                proposals = self._outbox.take((core.id, core.term), core.now, self._retry_ms)
+                proposals = self._outbox.take((core.id, core.term), core.now, None)
                 if proposals:
                     self._append(core.id, core.incarnation, proposals)
         elif core.leader in core.present:
-            retry_ms = self._retry_ms
-            if self.config.hub_only:
-                retry_ms = core.sites.proposal_retry_ms(self._outbox.size_bytes())
-            proposals = self._outbox.take((core.leader, core.term), core.now, retry_ms)
+            proposals = self._outbox.take((core.leader, core.term), core.now, self._retry_ms)
             for some in batches(proposals) if proposals else ():
                 core.send(core.leader, Propose(core.cluster, core.incarnation, some))
 
