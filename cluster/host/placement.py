@@ -152,28 +152,31 @@ class Placement:
 
         A member that does not answer cannot reclaim its locks, and prolongs the pause of a transfer. The threads of an
         application delay an embedded leader. In both cases, only distance justifies a transfer.
+
+        A quorum callback answers only for this node, so a candidate's quorum is unknown. All nodes then count as near.
         """
         runtime, core = self._runtime, self._runtime.replica.core
         members = runtime.members() - runtime.status.sites - runtime.status.confined
         answering = runtime.replica.answering() & members
-        round_trips = self._reported(now)
+        knows_quorums = core.rule.callback is None
+        round_trips = self._reported(now) | {core.id: core.round_trips.measured_ms} if knows_quorums else {}
         self._costs = self._costs or CostModel(core.id, now)
         return self._costs.advance(
             now,
             load,
-            {one: round_trips.get(one, {}) for one in answering} | {core.id: core.round_trips.measured_ms},
+            {one: round_trips.get(one, {}) for one in answering | {core.id}},
             eligible,
-            lambda ids: core.rule.is_quorum(core.configuration, ids),
+            lambda ids: core.rule.is_quorum(core.configuration, ids) if knows_quorums else len(ids) > 1,
             counts_hops=answering == members and runtime.ready_loop.strand.fibers is not None,
         )
 
     def _take_load(self) -> Load:
         """Return the load since the last call. Counting commits in the log adds nothing to their path."""
-        log, server = self._runtime.replica.core.log, self._runtime.locks.service.server
-        entries = log.entries_from(self._counted_index + 1) if self._costs else ()
+        raft_log, server = self._runtime.replica.core.log, self._runtime.locks.service.server
+        entries = raft_log.entries_from(self._counted_index + 1) if self._costs else ()
         commits = Counter([one.node_id for one in entries if one.kind in (COMMAND, READ_MARK)])
         load = Load(Counter(), commits, self._reads)
-        self._counted_index, self._reads = log.last_index, Counter()
+        self._counted_index, self._reads = raft_log.last_index, Counter()
         if server is not None:
             load.requests.update(server.requests)
             server.requests.clear()

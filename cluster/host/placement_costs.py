@@ -49,6 +49,7 @@ IDLE_COMMITS_PER_S: Final = 2
 """After `IDLE_S` without load, a leader is charged for so many commits. It thus moves near a quorum before clients come."""
 
 REST_S: Final = 10.0
+LONGEST_REST_S: Final = 240.0
 
 Links = dict[tuple[int, int], float]
 """Round trips in ms, by the ascending pair of node ids."""
@@ -161,6 +162,6 @@ class Backoff:
         if now < self._rest_ends:
             return False
         is_recent = self._rest_ends and now < self._rest_ends + 2 * self._rest_s
-        self._rest_s = 2 * self._rest_s if is_recent else REST_S
+        self._rest_s = min(2 * self._rest_s, LONGEST_REST_S) if is_recent else REST_S
         self._rest_ends = now + self._rest_s
         return True

@@ -1,7 +1,7 @@
 """The cost model under simulated clients, which wait for each operation and thus slow down under a far leader."""
 
 from collections import Counter
-from itertools import combinations
+from itertools import combinations, pairwise
 from random import Random
 
 import pytest
@@ -187,3 +187,8 @@ def test_nodes_that_report_nothing_count_as_far_from_each_other():
 def test_the_rest_doubles_while_the_leadership_comes_back():
     transfers = list(filter(Backoff().take, [*range(100, 200), *range(1000, 1015)]))
     assert transfers == [100, 100 + REST_S, 100 + 3 * REST_S, 100 + 7 * REST_S, 1000, 1000 + REST_S]
+
+
+def test_the_rest_has_a_limit():
+    transfers = list(filter(Backoff().take, range(1, 5000)))
+    assert max(later - earlier for earlier, later in pairwise(transfers)) == placement_costs.LONGEST_REST_S

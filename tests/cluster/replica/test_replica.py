@@ -572,3 +572,17 @@ def test_who_sees_another_process_in_its_place_ends_and_knows_what_became_of_its
     outcome = cluster.outcomes[replaced][number]
     assert isinstance(outcome, OperationalError) and outcome.retryable
     assert leader.transaction_status(Origin(replaced, replica.config.incarnation, number)) == "void"
+
+
+def test_a_snapshot_brings_the_preferred_leaders_to_a_restarted_node() -> None:
+    cluster = cluster_of(1, 1, 1, compact_entries=20)
+    leader = cluster.leader()
+    replica, absent = cluster.nodes[leader], (leader + 1) % 3
+    cluster.crash(absent)
+    settled(cluster, leader, replica.submit_preferred_leaders([2, 0]))
+    index = replica.core.applied
+    while replica.core.log.base_index <= index:
+        settled(cluster, leader, replica.submit(b"filler"))
+    restarted = cluster.start(absent, members(1, 1, 1))
+    cluster.run(cluster.all_ready)
+    assert restarted.core.log.base_index > index and restarted.preferred_leaders == (2, 0)
