@@ -14,6 +14,9 @@ QUEUE_SIZE: Final = 16 * 1024 * 1024
 
 BATCH: Final = 100
 
+NOTIFICATIONS: Final = -1
+"""For current reads (R12), a commit with notifications writes a table with this id, and a listening session reads it."""
+
 
 class Notification(NamedTuple):
     """A message sent with NOTIFY. `pid` is the sender's ``pg_backend_pid()``."""

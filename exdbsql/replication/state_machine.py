@@ -29,10 +29,12 @@ from functools import partial
 from typing import Any, Final
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
+import msgpack
+
 from exdbsql.cluster.core.repair import DamagedStateError
 from exdbsql.cluster.features import COLUMN_BATCHES, ENTRY_INDEX_KEYS, LEVEL_3_DDL, LEVEL_5_FORMS
 from exdbsql.cluster.state_machine import Origin, Part
-from exdbsql.common.notifications import NotificationBroker, Sent
+from exdbsql.common.notifications import NOTIFICATIONS, NotificationBroker, Sent
 from exdbsql.engine.builds.builder import Builds, Rehearsal
 from exdbsql.engine.compat import index_rules, text_ddl
 from exdbsql.engine.database import Database as Engine
@@ -555,8 +557,28 @@ def tables_written(command: bytes) -> list[int] | None:
         if command.startswith(OWN_PART):
             command = command_in(command)
         if command.startswith(_TRANSACTION):
-            return [table.table_id for table in WriteSet.from_bytes(command[_HEAD_BYTES:]).tables]
+            return _table_ids(command[_HEAD_BYTES:])
+        if command.startswith(_NOTIFY_HEAD) and isinstance(inner := codec.unpack(command)[-1], bytes):
+            tables = tables_written(inner)
+            return None if tables is None else [*tables, NOTIFICATIONS]
     return [] if command.startswith(_RESERVING_HEADS) else None
+
+
+def _table_ids(write_set: bytes) -> list[int] | None:
+    """The tables in the result of `WriteSet.to_bytes`, or None if it is invalid. The rows are not decoded."""
+    stream, ids = msgpack.Unpacker(max_buffer_size=len(write_set)), []
+    try:
+        stream.feed(write_set)
+        stream.read_array_header()
+        stream.skip()
+        for _ in range(stream.read_array_header()):
+            fields = stream.read_array_header()
+            ids.append(int(stream.unpack()))
+            for _ in range(fields - 1):
+                stream.skip()
+    except (TypeError, ValueError, OverflowError, msgpack.UnpackException):
+        return None
+    return ids
 
 
 def has_verifier(command: bytes) -> bool:

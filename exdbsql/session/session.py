@@ -476,7 +476,7 @@ class Session:
 
     def _note_wait(self) -> None:
         self.timer.note_wait()
-        self.consistency.is_ahead = False
+        self.consistency.end_barrier()
 
     def _apply_settings(self) -> None:
         """Put the settings into force."""

@@ -269,6 +269,8 @@ class SessionHost:
             block.locks.effects.clear()
         else:
             block.rollback()
+        if self.session.consistency.linearizable:
+            self.session.consistency.end_barrier()
         if chain:
             block.modes.choose(modes)
         return self._begin()

@@ -20,6 +20,7 @@ The wait until the node is current is a *barrier*. Two rules save most barriers:
    snapshot above READ COMMITTED serves later statements too, so it passes none.
 2. A barrier serves all messages that had arrived before it began, and the routines that they call. It ends when the
    session waits for a lock, takes an advisory lock or sleeps, because a client can order a commit before that ends.
+   Under ``linearizable``, it also ends with each transaction of a procedure.
 
 Standalone databases and detached nodes meet both guarantees without communication.
 """
@@ -31,7 +32,7 @@ from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.definition_use import uses_definitions
 from exdbsql.commands.planning.statement_cache import PlannedStatement
-from exdbsql.common.notifications import Sent
+from exdbsql.common.notifications import NOTIFICATIONS, Sent
 from exdbsql.engine.query.footprint import footprint_of_checks
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import Error
@@ -51,7 +52,7 @@ class Consistency:
         catches_up: statements wait until the node is current.
         lags: they do not, and the node is a site.
         linearizable: statements do not rely on a lease, and fail if the node is cut off.
-        is_ahead: a barrier has begun after the running messages arrived, and still serves them. A lock wait resets it.
+        is_ahead: a barrier has begun after the running messages arrived, and still serves them.
         has_only_definitions: the definitions are current for the running statement, but some rows may not be.
         everywhere: a commit waits for all active nodes.
         sync: a commit waits for the disk.
@@ -95,6 +96,10 @@ class Consistency:
     def note_arrival(self) -> None:
         """Begin the messages that have just arrived. One barrier can serve them all."""
         self._shares_barriers = True
+        self.is_ahead = self._is_current = False
+
+    def end_barrier(self) -> None:
+        """Have the next snapshot catch up again."""
         self.is_ahead = self._is_current = False
 
     def before_planning(self, sql: str, is_planned: bool = False) -> None:
@@ -165,6 +170,8 @@ class Consistency:
             return tables
         if not transaction.is_plain or planned.dictionary is not transaction.dictionary:
             return None
+        if transaction.deferred_events is not None:  # The triggers may read any table.
+            return None
         if not (transaction.by_table and self._database.engine.code.has_deferrable):
             return tables
         checked = footprint_of_checks(planned.dictionary, [store.definition for store in transaction.by_table])
@@ -173,6 +180,8 @@ class Consistency:
     def _is_current_for(self, tables: Collection[int]) -> bool:
         replication = self._database.replication
         assert replication is not None
+        if self._block.locks.notifications.is_listening:
+            tables = (*tables, NOTIFICATIONS)
         return bool(replication.node.reads.is_current_for(tables, replication.unapplied))
 
     def before_replicated_write(self) -> None:

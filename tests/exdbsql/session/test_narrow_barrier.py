@@ -58,6 +58,10 @@ CREATE TRIGGER fill BEFORE INSERT ON filled FOR EACH ROW EXECUTE FUNCTION fill()
 CREATE TABLE defaulted (n bigint DEFAULT stable_count(), m bigint CHECK (m <= stable_count()));
 CREATE DOMAIN bounded AS bigint CHECK (VALUE <= stable_count());
 CREATE TABLE usual (id serial, u uuid DEFAULT gen_random_uuid(), at timestamptz DEFAULT now());
+CREATE FUNCTION check_a() RETURNS trigger STABLE LANGUAGE plpgsql AS $$
+    BEGIN ASSERT EXISTS (TABLE a); RETURN NEW; END $$;
+CREATE TABLE watched (id integer);
+CREATE CONSTRAINT TRIGGER check_a AFTER INSERT ON watched INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION check_a();
 CREATE SEQUENCE s;
 CREATE TABLE emptied AS SELECT 1 AS id;
 """
@@ -159,6 +163,7 @@ def outcome(con, sql, **options):
 KNOWN_TABLES = {
     "table": (WRITE_A, "TABLE a", ONE),
     "second table of a commit": (f"BEGIN;{WRITE_NOISE};{WRITE_A};COMMIT", "TABLE a", ONE),
+    "commit with a notification": (f"BEGIN;{WRITE_A};NOTIFY news;COMMIT", "TABLE a", ONE),
     "earlier commit": (f"{WRITE_A};{WRITE_NOISE}", "TABLE a", ONE),
     "commit with locks": (f"SET row_locks = wait;{WRITE_A};RESET row_locks", "TABLE a", ONE),
     "subquery": (WRITE_A, "SELECT id FROM b WHERE EXISTS (TABLE a)", ONE),
@@ -206,7 +211,6 @@ UNKNOWN_ENTRIES = {
     "definition": ("CREATE TABLE fresh (id integer)", "TABLE fresh", []),
     "setval": ("SELECT setval('s', 5000)", "SELECT (nextval('s') > 5000)::integer", ONE),
     "large commit": (f"INSERT INTO noise (note) VALUES (repeat('x', {MAX_ENTRY_BYTES}))", "TABLE b", ONE),
-    "notification": ("NOTIFY news", "TABLE b", ONE),
 }
 CASES = KNOWN_TABLES | UNKNOWN_TABLES | UNKNOWN_ENTRIES
 
@@ -231,6 +235,8 @@ def test_it_passes_the_commits_to_other_tables(lagging, con, name):
         ("INSERT INTO holder VALUES (1)", "INSERT INTO parent VALUES (2, 0)", 1),
         ("SELECT nextval('s') FROM generate_series(1, 5000)", "TABLE b", ONE),
         (WRITE_NOISE, "INSERT INTO usual DEFAULT VALUES", 1),
+        ("NOTIFY news", "TABLE b", ONE),
+        (f"BEGIN;{WRITE_NOISE};NOTIFY news;COMMIT", "TABLE b", ONE),
         (WRITE_NOISE, "SELECT count(now()::date::text || current_setting('TimeZone') || random()) FROM b", ONE),
         (f"BEGIN;{WRITE_NOISE};INSERT INTO l VALUES (1);COMMIT", "TABLE b", ONE),
     ],
@@ -292,6 +298,21 @@ def test_without_a_lease_no_entry_is_passed(lagging, con):
 def test_a_deferred_check_sees_what_the_last_statement_could(lagging, con):
     con.execute("BEGIN; INSERT INTO late VALUES (1)")
     assert lagging.after(WRITE_A, outcome(con, "TABLE b ; COMMIT")) == (-1, True)
+
+
+def test_so_does_a_deferred_trigger(lagging, con):
+    con.execute("BEGIN; INSERT INTO watched VALUES (1)")
+    assert lagging.after(WRITE_A, outcome(con, "TABLE b ; COMMIT")) == (-1, True)
+
+
+@pytest.mark.parametrize("sql", ["SELECT 1", "TABLE b"])
+def test_a_listener_gets_the_notifications_of_earlier_commits(lagging, con, sql):
+    heard = []
+    con.add_notify_handler(lambda one: heard.append(one.channel))
+    con.execute("LISTEN news")
+    assert lagging.after(WRITE_NOISE, outcome(con, sql)) == (ONE, False)
+    assert lagging.after("NOTIFY news", outcome(con, sql)) == (ONE, True)
+    assert heard == ["news"]
 
 
 def test_the_commits_of_the_same_node_count(lagging, con):
@@ -436,3 +457,31 @@ def test_a_lock_wait_ends_a_barrier(lagging, client):
         holder.execute("ROLLBACK")
         assert client.values(3) == ["2", "1"]
         holder.execute("DELETE FROM l")
+
+
+def test_a_sleep_ends_the_barrier_of_a_nested_utility_statement(lagging, client):
+    body = "LOCK b IN ACCESS SHARE MODE; ASSERT pg_sleep(0) IS NOT NULL; PERFORM FROM a;"
+    with lagging.lease(is_valid=False):
+        client.send(query(f"DO $$ BEGIN {body} END $$"))
+        assert (client.values(1), lagging.barriers) == ([], 2)
+
+
+def test_a_wait_for_a_table_lock_ends_the_barrier_of_its_statement(lagging, client):
+    client.send(query("SET row_locks = wait; SET read_consistency = linearizable"))
+    client.values(1)
+    with connect(lagging.made) as holder, lagging.lease(is_valid=False):
+        holder.execute("SET read_consistency = local; BEGIN; LOCK l")
+        client.send(query("SELECT count(*) FROM a WHERE NOT EXISTS (TABLE l)"))
+        eventually(lambda: holder.execute("SELECT FROM pg_locks WHERE NOT granted").rowcount)
+        lagging.commit(WRITE_A)
+        holder.execute("ROLLBACK")
+        assert client.values(1) == ["1"]
+
+
+@pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
+def test_each_transaction_of_a_linearizable_procedure_has_a_barrier(lagging, client, end):
+    client.send(query("SET read_consistency = linearizable"))
+    client.values(1)
+    with lagging.lease(is_valid=False):
+        client.send(query(LOOP.format(f"{end};")))
+        assert (client.values(1), lagging.barriers) == ([], 1 + 5)
