@@ -260,7 +260,8 @@ class Database(EngineState):
         commits.check_commit(changes, transaction, prepared, self.links, self.code, self.head[0])
         self.check_growth(changes, transaction.bytes_bound)
         # R3: these checks are exact, a summary is not. They also spare a large commit their repetition.
-        if transaction.position < self.certification.summary.closed_at or transaction.has_spilled:
+        is_old = transaction.position < self.certification.summary.closed_at
+        if is_old or transaction.has_spilled or (transaction.takes_locks and self._lists_unchanged_key(transaction)):
             prepared.write_set.snapshot_position = self.head[1]
         if self.expects_staged():
             for table in prepared.write_set.tables:
@@ -271,6 +272,18 @@ class Database(EngineState):
             prepared.reserved_in = commits.reserve(prepared.local_changes, prepared, self.links)
         if prepared.local_reads:
             self.pending_reads[prepared] = prepared.local_reads
+
+    def _lists_unchanged_key(self, transaction: Transaction) -> bool:
+        """After `check_commit`, whether the history has a written key from a commit that inserted and deleted it."""
+        position = transaction.position
+        if position == self.head[1] or transaction.catalog is not None:
+            return False
+        for store, overlay in transaction.by_table.items():
+            if self.certification.may_have_changed(store, position, len(overlay.writes)):
+                for key in overlay.writes:
+                    if key in store.touched and store.touched[key][0] > position:
+                        return True
+        return False
 
     def _prepare_with_keys(
         self, transaction: Transaction, prepared: PreparedCommit, changes: Changes, replicated: Changes
