@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.partitions.tree import tree_of
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.recheck import recheck
 from exdbsql.engine.query.codegen.top_rows import top_rows
+from exdbsql.engine.query.ir.expressions import Call, Expr, null
 from exdbsql.engine.query.ir.plan import (
     CteScan,
     Cut,
@@ -22,6 +23,7 @@ from exdbsql.engine.query.ir.plan import (
     With,
     output_columns,
     provided_rels,
+    rewrite,
     walk,
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
@@ -29,6 +31,9 @@ from exdbsql.engine.query.runtime.row_locks import LockedTable, QueryLocks, Skip
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler
+
+_WITHOUT_EFFECTS: Final = frozenset({"clock_timestamp", "current_user", "session_user"})
+"""Functions of the clock or the session that may be called for a row before its turn."""
 
 
 class LockCompiler:
@@ -119,7 +124,14 @@ class LockCompiler:
 
 def _may_read_ahead(plan: Plan) -> bool:
     """Whether rows can be computed before their turn. An error in a common table would end it for its other readers."""
-    return gives_the_same(plan) and not any(isinstance(node, (CteScan, Recursive)) for node in walk(plan))
+    has_common_table = any(isinstance(node, (CteScan, Recursive)) for node in walk(plan))
+    return not has_common_table and gives_the_same(rewrite(plan, _without_harmless_call))
+
+
+def _without_harmless_call(expr: Expr) -> Expr | None:
+    if isinstance(expr, Call) and expr.name in _WITHOUT_EFFECTS:
+        return null() if expr.routine is None and not expr.template.startswith("own_") else None
+    return None
 
 
 def _relations(plan: Plan) -> list[Scan | Derived]:
