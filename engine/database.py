@@ -276,7 +276,7 @@ class Database(EngineState):
     def _lists_unchanged_key(self, transaction: Transaction) -> bool:
         """After `check_commit`, whether the history has a written key from a commit that inserted and deleted it."""
         position = transaction.position
-        if position == self.head[1] or transaction.catalog is not None:
+        if position == self.head[1]:
             return False
         for store, overlay in transaction.by_table.items():
             if self.certification.may_have_changed(store, position, len(overlay.writes)):

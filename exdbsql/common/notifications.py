@@ -14,8 +14,8 @@ QUEUE_SIZE: Final = 16 * 1024 * 1024
 
 BATCH: Final = 100
 
-NOTIFICATIONS: Final = -1
-"""For current reads (R12), a commit with notifications writes a table with this id, and a listening session reads it."""
+NOTIFICATIONS: Final = -(2**63)
+"""For current reads (R12), a commit with notifications writes this id, which no table has. Listening sessions read it."""
 
 
 class Notification(NamedTuple):

@@ -26,14 +26,14 @@ from exdbsql.engine.query.ir.plan import (
     rewrite,
     walk,
 )
-from exdbsql.engine.query.ir.volatility import gives_the_same
+from exdbsql.engine.query.ir.volatility import called_routines, gives_the_same, may_move
 from exdbsql.engine.query.runtime.row_locks import LockedTable, QueryLocks, SkippingLocks, best_first, recomputed
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler
 
-_WITHOUT_EFFECTS: Final = frozenset({"clock_timestamp", "current_user", "session_user"})
-"""Functions of the clock or the session that may be called for a row before its turn."""
+_WITHOUT_EFFECTS: Final = frozenset({"clock_timestamp", "pg_backend_pid"})
+"""Volatile functions that may be called for a row before its turn."""
 
 
 class LockCompiler:
@@ -125,7 +125,7 @@ class LockCompiler:
 def _may_read_ahead(plan: Plan) -> bool:
     """Whether rows can be computed before their turn. An error in a common table would end it for its other readers."""
     has_common_table = any(isinstance(node, (CteScan, Recursive)) for node in walk(plan))
-    return not has_common_table and gives_the_same(rewrite(plan, _without_harmless_call))
+    return not (has_common_table or any(called_routines(plan))) and may_move(rewrite(plan, _without_harmless_call))
 
 
 def _without_harmless_call(expr: Expr) -> Expr | None:

@@ -8,6 +8,7 @@ from paused_node import drop_lock_channel, paused
 import exdbsql
 from exdbsql.cluster.locks.server import LockServer
 from exdbsql.cluster.replica.replica import Replica
+from exdbsql.session.locking.lock_owner import LockOwner
 from waiting import eventually
 
 from ..real_nodes import nodes
@@ -18,6 +19,7 @@ SCHEMA = """
 CREATE TABLE parent (id int PRIMARY KEY, name text UNIQUE, n int);
 CREATE TABLE child (id int PRIMARY KEY, parent int REFERENCES parent ON DELETE CASCADE);
 CREATE TABLE numbered (id serial PRIMARY KEY, n int);
+CREATE TABLE late (parent int REFERENCES parent DEFERRABLE INITIALLY DEFERRED);
 CREATE TABLE note (numbered int REFERENCES numbered);
 """
 
@@ -96,6 +98,21 @@ def test_a_session_with_local_reads_asks_the_leader_each_time(cluster, requests)
     for key, con in enumerate([current, local, local, current], 1):
         con.execute("UPDATE parent SET n = 1 WHERE id = ?", [key])
     assert requests == [1, 1, 1]
+
+
+@pytest.mark.parametrize(("values", "trips"), [("(2)", 0), ("(2), (99)", 1), ("(99)", 1)])
+def test_a_deferred_key_asks_the_leader_for_a_row_that_it_misses(cluster, monkeypatch, values, trips):
+    leader, borrower = connect(cluster, 0), connect(cluster, 1)
+    run(borrower, f"INSERT INTO late VALUES (1); BEGIN; INSERT INTO late VALUES {values}")
+    reached, reach = [], LockOwner._reach_leader
+
+    def after_a_commit(locks):
+        reached.append(leader.execute("INSERT INTO parent VALUES (99, NULL, 0)"))
+        reach(locks)
+
+    monkeypatch.setattr(LockOwner, "_reach_leader", after_a_commit)
+    borrower.execute("COMMIT")
+    assert len(reached) == trips
 
 
 def test_the_lock_of_a_drawn_key_does_not_cover_a_stored_row(cluster):

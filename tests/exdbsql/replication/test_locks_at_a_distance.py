@@ -76,7 +76,12 @@ def hold(con, count):
     [
         (NEXT.format(1), 1),
         (NEXT.format(5).replace("BY id", "BY due, id"), 5),
-        (NEXT.format(1).replace("now()", "clock_timestamp() AND current_user <> ''"), 1),
+        (
+            NEXT.format(1).replace(
+                "now()", "clock_timestamp() AND current_user <> current_database() || pg_backend_pid()"
+            ),
+            1,
+        ),
         (NEXT.format(1).replace("now()", "(SELECT clock_timestamp())"), 1),
         (FINISH.format(NEXT.format(5)), 5),
         (f"WITH j AS ({NEXT.format(5)}) UPDATE job SET is_done = true FROM j WHERE j.id = job.id RETURNING j.id", 5),
