@@ -118,7 +118,8 @@ def change_version(cluster, node, is_disk, wait_for_commits):
     def shows_all_members():
         output = command(cluster, node if node in cluster.upgraded else min(cluster.upgraded), STATUS)
         assert f"level {SUPPORTED_LEVEL} is active" not in output
-        return ", ready" in output and re.findall(r"\| (active).*?\| (\S+) +\|.*\| +(\S+)", output) == expected
+        shown = re.findall(r"\| (active).*?\| (\S+) +\|[ \d]+\| +(\S+)", output)  # state, version, applied, lag
+        return ", ready" in output and shown == expected
 
     cluster.wait_for(node, shows_all_members)
     if not is_disk:
