@@ -3,7 +3,7 @@
 import pytest
 
 from exdbsim.checks import Violation
-from exdbsim.loan_world import LoanWorld
+from exdbsim.loan_world import LaggingBorrowerWorld, LoanWorld
 from exdbsql.cluster.locks.client import LockClient
 from exdbsql.cluster.locks.loans import BorrowedLoans
 from exdbsql.cluster.locks.server import LockServer
@@ -20,6 +20,11 @@ def test_seeds(seeds):
         world = LoanWorld(seed)
         world.run()
         assert seed >= 8 or (world.counts["borrowed"] and world.counts["asked"])
+
+
+@pytest.mark.parametrize("seed", [0, 1, 43])
+def test_seeds_with_a_lagging_borrower(seed):
+    LaggingBorrowerWorld(seed).run()
 
 
 def lends_beside_others(modes_in):
@@ -68,7 +73,7 @@ def forgets_loans(disconnect):
     ("target", "method", "breaker", "first"),
     [
         (LockTable, "modes_in", lends_beside_others, 3),
-        (BorrowedLoans, "add", ignores_the_position, 45),
+        (BorrowedLoans, "add", ignores_the_position, 43),
         (LockClient, "_keys_of_rivals", ignores_own_holders, 1),
         (LockClient, "_keys_of_rivals", ignores_own_waiters, 3),
         (LockClient, "_report", reports_nothing, 1),
@@ -79,5 +84,6 @@ def forgets_loans(disconnect):
 )
 def test_a_broken_rule_is_detected(monkeypatch, target, method, breaker, first):
     monkeypatch.setattr(target, method, breaker(getattr(target, method)))
+    world = LaggingBorrowerWorld if breaker is ignores_the_position else LoanWorld
     with pytest.raises(Violation, match=UNSAFE):
-        [LoanWorld(seed).run() for seed in range(first, first + 400, 2)]
+        [world(seed).run() for seed in range(first, first + 400, 2)]

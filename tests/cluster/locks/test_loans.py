@@ -37,7 +37,7 @@ class Cluster:
         self.wait(0)
 
     applied = appended = staticmethod(lambda: 0)
-    term = staticmethod(lambda: 1)
+    term = has_epochs = staticmethod(lambda: 1)
     first_epoch = staticmethod(lambda: NO_EPOCH)
     position_for = staticmethod(lambda *_: 0)
     far_nodes = staticmethod(lambda: (1, 2))
@@ -318,3 +318,22 @@ def test_a_repeated_skip_locked_awaits_all_its_candidates_again(cluster):
     cluster.clients[1].connect((1, 9))
     cluster.clients[1].receive((messages.LEND, 1, ROWS, KEY_SHARE, 0))
     assert not cluster.ask(A2, [2], KEY_SHARE).outcomes
+
+
+def test_a_loan_is_used_only_after_its_position(cluster):
+    cluster.clients[1].receive((messages.LEND, 1, ROWS, UPDATED, 1))
+    assert not cluster.ask(A, [1]).outcomes
+
+
+def test_a_loan_outlasts_its_connection_until_the_node_reclaims_its_locks(cluster):
+    borrowed_and_unreported(cluster, 1)
+    cluster.server.sequences = None
+    cluster.server.disconnect(1)
+    cluster.queue.clear()
+    held, free = cluster.ask(B, [1]), cluster.ask(NEAR, [2])
+    cluster.deliver()
+    assert (held.outcomes, free.outcomes) == ([], [])
+    cluster.server.connect(1)
+    cluster.clients[1].connect((1, 9))
+    resume(cluster)
+    assert (held.outcomes, free.outcomes) == ([], [GRANTED])

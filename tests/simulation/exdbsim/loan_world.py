@@ -56,6 +56,7 @@ class LoanSession(FenceSession):
 
 class LoanWorld(FenceWorld):
     level = LEVEL_5_FORMS
+    session = LoanSession
 
     def __init__(self, seed, trace=False):
         super().__init__(seed, trace)
@@ -74,15 +75,18 @@ class LoanWorld(FenceWorld):
             self.dropped = {self.home}
 
     def post(self, sender, to, message):
-        if not (self.faults and to == self.home and self.now < self.lags_until and isinstance(message, Append)):
+        if not (self.faults and self.lags(to) and isinstance(message, Append)):
             super().post(sender, to, message)
+
+    def lags(self, node_id):
+        return node_id == self.home and self.now < self.lags_until
 
     def delay_ms(self, a, b):
         return max(self.delays_ms[a % 3], self.delays_ms[b % 3])
 
     def equip(self, node):
         self.hosts[node.id] = SimulatedHost(self, node)
-        self.sessions += [LoanSession(self, node, number) for number in range(3)]
+        self.sessions += [self.session(self, node, number) for number in range(3)]
 
     def tick(self, node, incarnation):
         if node.up and node.incarnation == incarnation:
@@ -97,3 +101,28 @@ class LoanWorld(FenceWorld):
 
     def deliver_lock_frame(self, sender, target, ends, frame):
         self.at(self.delay_ms(sender.id, target.id), partial(super().deliver_lock_frame, sender, target, ends, frame))
+
+
+class RestingSession(LoanSession):
+    def begin(self):
+        world = self.world
+        if world.faults and self.node.id == world.heir and world.now < world.rests_until:
+            self.is_idle = False
+            world.at(world.rests_until - world.now, partial(self.later, self.begin, 120))
+        else:
+            super().begin()
+
+
+class LaggingBorrowerWorld(LoanWorld):
+    """The sessions of the next home rest. They return together, while their node lacks the last home's commits."""
+
+    session = RestingSession
+    home = 0
+
+    def move_home(self):
+        self.heir, self.rests_until = self.rng.randrange(3), self.now + 450
+        self.at(250, partial(setattr, self, "home", self.heir))
+        self.at(self.rng.randrange(900, 2000), self.move_home)
+
+    def lags(self, node_id):
+        return node_id == self.heir and abs(self.now - self.rests_until) < 250
