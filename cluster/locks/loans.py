@@ -103,7 +103,7 @@ class Lender:
             self._send(node_id, (messages.CONTESTED, self._serial, tuple(self.contested), self._position_for(node_id)))
 
     def note(self, requests: Iterable[LockRequest]) -> None:
-        """Record that a node wants these locks."""
+        """Record that a node wants these locks. Near nodes count too, because a busy one can seem distant at any time."""
         for request in requests:
             if request.space[0] in _LENT_SPACES:
                 times = self._requested_at.setdefault(request.space, {})
@@ -143,8 +143,7 @@ class Lender:
         for request in granted:
             self._table.guard(request)
             self._table.grant(request)
-        if self.far_nodes:
-            self.note(granted)
+        self.note(granted)
         if serial:
             self._unrecalled.pop((node_id, -serial), None)
             self._table.release((node_id, -serial))

@@ -271,8 +271,7 @@ class LockServer:
             request.passes_own_loans = not request.lease_s
             if first.on_blocked is not None:
                 request.on_blocked = lambda _: self._answer(first, number, WAITING)
-        if self.loans.far_nodes:
-            self.loans.note(requests)
+        self.loans.note(requests)
         if first.most and not self._released_keys.omit_from(first):
             self._answer(first, number, BUSY)
         elif (outcome := self.table.acquire(requests)) == WAITING:
@@ -301,8 +300,7 @@ class LockServer:
             new_rows = messages.value_locks(owner, spaces, answer.values)
             for request in new_rows:
                 request.is_new = answer.number == 1  # The session checks a single key, but not many.
-            if self.loans.far_nodes:
-                self.loans.note(new_rows)
+            self.loans.note(new_rows)
             if (requests := requests + new_rows) and self.table.are_free(requests):
                 self.table.acquire(requests)
                 position = self._log.position_for(owner[0], self._released_at)
