@@ -137,7 +137,7 @@ def _reference_needs(
             new = {read(row): None for _, old, row in changes if row and (old is None or read(old) != read(row))}
             for one, some in reference.by_leaf(new):
                 keys = [one.parent_key_seen(txn, value) for value in some if not one.is_null(value)]
-                if only_deferred and None in keys:  # The commit's check must find a row that is newer than this node.
+                if only_deferred and None in keys:  # Under a loan, no grant has brought this node up to date.
                     txn.locker.reach_server(rows_of(one.parent))
                 yield rows_of(one.parent), [key for key in keys if key is not None], KEY_SHARE
     for reference in links.incoming.get(store, ()):

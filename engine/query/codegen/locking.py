@@ -26,14 +26,16 @@ from exdbsql.engine.query.ir.plan import (
     rewrite,
     walk,
 )
-from exdbsql.engine.query.ir.volatility import called_routines, gives_the_same, may_move
+from exdbsql.engine.query.ir.volatility import called_routines, gives_the_same, is_volatile, may_move
 from exdbsql.engine.query.runtime.row_locks import LockedTable, QueryLocks, SkippingLocks, best_first, recomputed
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler
 
-_WITHOUT_EFFECTS: Final = frozenset({"clock_timestamp", "pg_backend_pid"})
-"""Volatile functions that may be called for a row before its turn."""
+_WITHOUT_EFFECTS: Final = frozenset(
+    {"clock_timestamp", "current_database", "current_user", "pg_backend_pid", "session_user"}
+)
+"""Functions of the clock or the session that may be called for a row before its turn."""
 
 
 class LockCompiler:
@@ -125,7 +127,8 @@ class LockCompiler:
 def _may_read_ahead(plan: Plan) -> bool:
     """Whether rows can be computed before their turn. An error in a common table would end it for its other readers."""
     has_common_table = any(isinstance(node, (CteScan, Recursive)) for node in walk(plan))
-    return not (has_common_table or any(called_routines(plan))) and may_move(rewrite(plan, _without_harmless_call))
+    rest = rewrite(plan, _without_harmless_call)
+    return may_move(rest) and not (has_common_table or is_volatile(rest) or any(called_routines(rest)))
 
 
 def _without_harmless_call(expr: Expr) -> Expr | None:

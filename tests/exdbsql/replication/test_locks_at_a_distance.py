@@ -115,6 +115,15 @@ def test_a_near_node_reads_ahead_only_after_a_held_row(sessions, monkeypatch, ro
     assert [len(request.order) for request in requests] == sizes
 
 
+@pytest.mark.parametrize("call", ["pg_terminate_backend(-id)", "pg_cancel_backend(-id)"])
+def test_a_function_with_effects_is_not_called_for_spare_rows(sessions, monkeypatch, call):
+    near, far = sessions
+    hold(near, 2)
+    requests = count_requests(monkeypatch)
+    assert far.execute(NEXT.format(1).replace("SELECT id", f"SELECT id, {call}")).fetchall() == [(3, False)]
+    assert [len(request.order) for request in requests] == [1, 1, 1]
+
+
 def test_a_query_without_a_limit_needs_one_request_for_each_batch(sessions, monkeypatch):
     near, far = sessions
     near.execute("BEGIN")
