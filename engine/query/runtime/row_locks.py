@@ -256,7 +256,7 @@ class SkippingLocks(QueryLocks):
                 ahead.append(row)
         except OperationalError:  # It concerns the statement, as a cancellation does.
             raise
-        except Exception as error:  # noqa: BLE001
+        except Exception as error:  # noqa: BLE001  # It is raised when the query reaches the row.
             self._error = error
         if self._error is not None and not ahead:
             raise self._error
