@@ -147,6 +147,7 @@ class SqlSection(_Section):
     max_pending_connections: int = Field(default=256, ge=1, le=100_000)
     idle_in_transaction_session_timeout: int = Field(default=0, ge=0, lt=2**31)
     server_files: bool = False
+    activity_scope: Literal["node", "cluster"] = "node"
     workers: int = Field(default=32, ge=1, le=1024)
     max_connections: int = Field(default=2000, ge=1, le=100_000)
     max_frame_size: int = Field(default=64 * 1024 * 1024, ge=64 * 1024, le=1024 * 1024 * 1024)
@@ -176,6 +177,13 @@ class HttpSection(_Section):
     listen: ListenAddress = DEFAULT_HTTP_ADDRESS
     allowed_hosts: list[Annotated[str, AfterValidator(check_host_name)]] = []
     allow_cleartext_passwords: bool = False
+
+
+class ShutdownSection(_Section):
+    """``[shutdown]``: how a node drains after SIGTERM, in seconds."""
+
+    delay: float = Field(default=0.0, ge=0, le=86_400)
+    timeout: float = Field(default=7.0, ge=0, le=86_400)
 
 
 class _ScheduleSection(_Section):
@@ -400,6 +408,7 @@ class NodeConfig(_Section):
     log: LogSection = LogSection()
     sql: SqlSection = SqlSection()
     http: HttpSection | None = None
+    shutdown: ShutdownSection = ShutdownSection()
     cluster: ClusterSection | None = None
     backup: BackupSection | None = None
     archive: ArchiveSection | None = None
@@ -552,6 +561,7 @@ _SECTIONS: dict[tuple[str, ...], type[_Section]] = {
     ("sql",): SqlSection,
     ("http",): HttpSection,
     ("log",): LogSection,
+    ("shutdown",): ShutdownSection,
     ("backup",): BackupSection,
     ("archive",): ArchiveSection,
     ("scatter",): ExchangeSection,

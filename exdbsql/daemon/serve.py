@@ -61,6 +61,7 @@ START_TIMEOUT_S: Final = 5.0
 
 
 Greeting = Callable[[Address], Iterable[str]]
+Initializer = Callable[["NodeProcess"], None]
 
 
 def serve(
@@ -68,6 +69,7 @@ def serve(
     *,
     say: Callable[[str], None] | None = None,
     greeting: Greeting | None = None,
+    initialize: Initializer | None = None,
     until_eof: bool = False,
 ) -> None:
     """Run a node until SIGTERM, SIGINT or SIGHUP, or until the cluster is stopped. Call it in the main thread.
@@ -76,6 +78,8 @@ def serve(
         config: what :func:`~exdbsql.daemon.config.load_config` gave.
         say: gets lines for people; standard output where it is None.
         greeting: returns further start-up lines, given the bound SQL address.
+        initialize: runs in a thread once the ports are open. ``/ready`` fails until it returns, and its error stops
+            the node.
         until_eof: also stop when standard input closes. A pipe closes even if its writer is killed.
 
     Raises:
@@ -85,17 +89,24 @@ def serve(
     use_one_arena()
     with short_collections():
         if say is not None:
-            NodeProcess(config, say, greeting).run(until_eof)
+            NodeProcess(config, say, greeting, initialize).run(until_eof)
             return
         with Output(as_json=config.log.format == "json") as output:
-            NodeProcess(config, output.say, greeting).run(until_eof)
+            NodeProcess(config, output.say, greeting, initialize).run(until_eof)
 
 
 class NodeProcess:
     """The parts of a running node."""
 
-    def __init__(self, config: NodeConfig, say: Callable[[str], None], greeting: Greeting | None = None) -> None:
+    def __init__(
+        self,
+        config: NodeConfig,
+        say: Callable[[str], None],
+        greeting: Greeting | None = None,
+        initialize: Initializer | None = None,
+    ) -> None:
         self._config = config
+        self._initializer = initialize
         self._greeting = greeting
         self._say = say
         # An Event has a lock, on which a signal that comes beside another one would wait for ever.
@@ -147,6 +158,8 @@ class NodeProcess:
                 self._greet()
                 if self.database.replication is not None:
                     self._listening = asyncio.run_coroutine_threadsafe(self._listen(), self.service.loop)
+                if self._initializer is not None:
+                    self.database.engine.supervisor.start("initialization", self._initialize, self._initializer)
                 with running(*self._schedules, supervisor=self.database.engine.supervisor):
                     self._wait_for_end()
             finally:
@@ -194,7 +207,19 @@ class NodeProcess:
             self.service.authenticator,
             allowed_hosts=section.allowed_hosts,
             allow_cleartext_passwords=section.allow_cleartext_passwords,
+            is_initializing=self._initializer is not None,
         )
+
+    def _initialize(self, initialize: Initializer) -> None:
+        try:
+            initialize(self)
+        except Exception as error:  # noqa: BLE001 - it ends the process, which raises it
+            if not self.service.is_stopping:
+                self._failure = error
+                self._end.put(None)
+        else:
+            if self.http is not None:
+                self.http.end_initialization()
 
     @property
     def _name(self) -> str:

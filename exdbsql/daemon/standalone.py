@@ -17,7 +17,7 @@ from exdbsql.common.address import DEFAULT_SQL_PORT, Address, parse_address
 from exdbsql.daemon.config import NodeConfig, check_config
 from exdbsql.daemon.environment import apply_overrides
 from exdbsql.daemon.ports import LOOPBACK
-from exdbsql.daemon.serve import serve
+from exdbsql.daemon.serve import Initializer, serve
 from exdbsql.database.folders import checked_folder
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error, InterfaceError, OperationalError
@@ -35,13 +35,15 @@ def serve_folder(
     *,
     listen: str | None = None,
     archive: str | None = None,
+    initialize: Initializer | None = None,
     until_eof: bool = False,
 ) -> None:
     """Serve the database in `folder`, which is created if it is missing. Returns and raises like `serve`."""
     config = _config(_data_directory(folder), listen, port, schema, archive)
     _check_bindable(parse_address(config.sql.listen, lowest_port=0))
     try:
-        serve(config, greeting=partial(_how_to_connect, config.database.name), until_eof=until_eof)
+        greeting = partial(_how_to_connect, config.database.name)
+        serve(config, greeting=greeting, initialize=initialize, until_eof=until_eof)
     except Error as error:
         if error.sqlstate == sqlstate.INVALID_SCHEMA_DEFINITION and error.file is None:
             error.hint = "--schema only creates a database. Start without it, and change the tables with SQL."

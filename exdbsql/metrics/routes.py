@@ -16,7 +16,7 @@ from exdbsql.common.workers import Workers
 from exdbsql.database.database import Database
 from exdbsql.metrics import prometheus
 from exdbsql.metrics.access import AccessRules, check_connect
-from exdbsql.monitoring.readiness import STOPPING
+from exdbsql.monitoring.readiness import INITIALIZING, STOPPING
 from exdbsql.monitoring.status import database_status
 from exdbsql.monitoring.status_types import Status
 from exdbsql.schema.model.access import SUPERUSER
@@ -48,10 +48,11 @@ class Routes:
 
     Attributes:
         is_stopping: makes the node report that it is not ready.
+        is_initializing: the same, until the node has prepared its database.
     """
 
     def __init__(self, database: Database, rules: AccessRules, workers: Workers) -> None:
-        self.is_stopping = False
+        self.is_stopping = self.is_initializing = False
         self._database = database
         self._rules = rules
         self._workers = workers
@@ -114,4 +115,6 @@ class Routes:
 
     def _status(self, role: str, *, tables: bool = True) -> Status:
         status = database_status(self._database, role, tables=tables)
-        return replace(status, ready=False, why_not_ready=STOPPING) if self.is_stopping else status
+        if self.is_stopping or (self.is_initializing and status.ready):
+            return replace(status, ready=False, why_not_ready=STOPPING if self.is_stopping else INITIALIZING)
+        return status

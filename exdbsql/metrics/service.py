@@ -54,10 +54,12 @@ class HttpService:
         *,
         allowed_hosts: Iterable[str] = (),
         allow_cleartext_passwords: bool = False,
+        is_initializing: bool = False,
     ) -> None:
         rules = AccessRules(database, authenticator, (address.host, *allowed_hosts), allow_cleartext_passwords)
         self._workers = Workers(WORKERS, "http-worker", database.engine.supervisor)
         self._routes = Routes(database, rules, self._workers)
+        self._routes.is_initializing = is_initializing
         self._certificate = authenticator.policy.certificate
         self._closing = asyncio.Event()
         port: Future[int] = Future()
@@ -80,6 +82,10 @@ class HttpService:
     def url(self) -> str:
         """The address of the status page."""
         return f"{'https' if self._certificate else 'http'}://{self.address}/"
+
+    def end_initialization(self) -> None:
+        """Let ``/ready`` pass, after a start with `is_initializing`."""
+        self._routes.is_initializing = False
 
     def begin_shutdown(self) -> None:
         """Make ``/ready`` fail from now on. The port stays open."""

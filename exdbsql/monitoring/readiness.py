@@ -4,6 +4,7 @@ from typing import Final
 
 from exdbsql.monitoring.status_types import ClusterStatus
 
+INITIALIZING: Final = "initializing"
 STOPPING: Final = "stopping"
 MAX_LAG_S: Final = 10.0
 """The limit for a node that its leader does not judge, such as a site."""
