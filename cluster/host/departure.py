@@ -3,18 +3,20 @@
 - `stop` ends all nodes, once the log shows that all have requested it. Without a quorum, the agreement of the connected
   nodes is enough, since that cannot lose a commit.
 - `close` ends only this node. A leader transfers leadership first.
+- `drain` precedes `close` on a server. The voters of level 5 hear of it, and choose other leaders (placement.py).
 - `leave` also removes this node, and its rank, from the member list.
 
 All calls come from the listener thread. Attributes are replaced and never mutated, so other threads may read them.
 """
 
 import logging
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.cluster.features import LEVEL_5_FORMS
 from exdbsql.cluster.host import proposals
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.cluster.transport.frames import STOP
-from exdbsql.schema.errors import ClusterError, Error
+from exdbsql.schema.errors import ClusterError, Error, ProtocolError
 
 if TYPE_CHECKING:
     from exdbsql.cluster.host.runtime import Runtime
@@ -23,6 +25,8 @@ log = logging.getLogger("exdbsql.cluster")
 
 HANDOVER_S: Final = 0.2
 """For how long a leader that goes stays to hand over, in s."""
+
+_DRAINING: Final = "draining"
 
 
 class Departure:
@@ -33,12 +37,35 @@ class Departure:
         seen_off: the node was taken off the member list.
         is_stopping: the application has called stop().
         also_stopping: other connected nodes that want to stop.
+        draining: this node and the connected voters if they drain, each with whether it still has clients.
     """
 
     def __init__(self, runtime: "Runtime") -> None:
         self.detached = self.seen_off = self.is_stopping = False
         self.also_stopping: frozenset[int] = frozenset()
+        self.draining: dict[int, bool] = {}
         self._runtime = runtime
+        runtime.peer_calls.handlers[_DRAINING] = self._hear_draining
+
+    def drain(self, has_clients: bool) -> None:
+        """Note that this node drains, and tell the voters."""
+        runtime = self._runtime
+        self.draining = self.draining | {runtime.node_id: has_clients}
+        for node_id in runtime.connected():
+            self._tell_draining(node_id)
+
+    def _tell_draining(self, node_id: int) -> None:
+        runtime, rank = self._runtime, self._runtime.replica.core.configuration.rank
+        me = runtime.node_id
+        if me in self.draining and rank(me) and rank(node_id) and not runtime.levels.lacking(LEVEL_5_FORMS, [node_id]):
+            runtime.peer_calls.call(node_id, [_DRAINING, me, self.draining[me]], lambda _: None)
+
+    def _hear_draining(self, arguments: list[Any]) -> None:
+        match arguments:
+            case [int(node_id), bool(has_clients)] if node_id != self._runtime.node_id:
+                self.draining = self.draining | {node_id: has_clients}
+            case _:
+                raise ProtocolError("a draining node must name itself and say whether it has clients")
 
     def stop(self, call: Call) -> None:
         """Start a cluster stop and reject new submissions.
@@ -62,7 +89,8 @@ class Departure:
         runtime.ask(runtime.replica.submit_stop, refused)
 
     def tell(self, node_id: int) -> None:
-        """Send this node's stop request, if any, to a newly connected node."""
+        """Send this node's stop request or its drain, if any, to a newly connected node."""
+        self._tell_draining(node_id)
         if self.is_stopping:
             self._runtime.send_control(node_id, [STOP])
 
@@ -72,13 +100,17 @@ class Departure:
         self._runtime.locks.return_values(at_once=False)
 
     def forget(self, node_id: int) -> None:
-        """Discard the stop request of a disconnected node."""
+        """Discard the stop request and the drain of a disconnected node."""
+        self.draining = {one: has_clients for one, has_clients in self.draining.items() if one != node_id}
         self.also_stopping -= {node_id}
 
     def waits_for(self) -> str:
         """What a node that wants to stop waits for, in words; else ""."""
-        if not self.is_stopping or self._runtime.ready_loop.ended:
+        if self._runtime.ready_loop.ended:
             return ""
+        if not self.is_stopping:
+            is_draining = self._runtime.status.ready and self._runtime.node_id in self.draining
+            return "clients to finish" if is_draining else ""
         others = sorted(
             self._runtime.status.present - self._runtime.status.confined - self.also_stopping - {self._runtime.node_id}
         )
@@ -105,10 +137,12 @@ class Departure:
         runtime = self._runtime
         runtime.proposals.ended_by = proposals.CLOSE
         runtime.locks.return_values()
-        if runtime.status.role != "leader" or len(runtime.status.present) < 2:
+        status = runtime.status
+        is_handing_over = runtime.node_id in self.draining and status.leader is None and status.has_quorum
+        if not (status.role == "leader" or is_handing_over) or len(status.present) < 2:
             runtime.finish()
             return
-        runtime.replica.transfer_leadership()
+        runtime.placement.hand_over()
         runtime.ready_loop.schedule_run()
         allowance_s = runtime.replica.core.round_trips.voters_allowance_ms() / 1000
         runtime.ready_loop.call_later(HANDOVER_S + allowance_s, runtime.finish)

@@ -233,6 +233,8 @@ class Listener:
         if self.runtime.departure.is_stopping:
             return "stopping"
         status = self.runtime.status
+        if status.ready and self.runtime.node_id in self.runtime.departure.draining:
+            return "stopping"
         if status.phase == "normal":
             return "ready" if status.ready else "catching up" if status.has_quorum else "without quorum"
         return _WORDS.get(status.phase, status.phase)

@@ -688,6 +688,22 @@ class ClusterNode:
         health = runtime.replica.core.health
         return STALLED if health.is_stalled(int(clock_s() * 1000)) else health.state_of(self.node_id)
 
+    def drain(self, has_clients: bool) -> bool:
+        """Give up the leadership before a stop. Call it repeatedly; it does not wait.
+
+        Returns:
+            Whether another draining voter still has clients.
+        """
+        draining = self._runtime.departure.draining
+        if self._listener.is_listening and draining.get(self.node_id) is not has_clients:
+            self._listener.put(Request(lambda request: self._runtime.departure.drain(has_clients)))
+        return any(is_busy for node_id, is_busy in draining.items() if node_id != self.node_id)
+
+    @property
+    def is_draining(self) -> bool:
+        """Whether the node waits for its clients before a stop. It still commits."""
+        return self.node_id in self._runtime.departure.draining and not self._runtime.departure.is_stopping
+
     def wants_clients(self) -> bool:
         """Whether new clients should come here. A full or damaged node takes them if no voter is healthy."""
         if (state := self.health()) not in (FULL, DAMAGED):

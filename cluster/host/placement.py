@@ -1,6 +1,6 @@
 """Moves the leadership to the node where it should be. The first rule that applies decides.
 
-1. A leader of rank 0 hands over.
+1. A leader that drains (departure.py) or has rank 0 hands over. A draining node is never the target.
 2. A node keeps the leadership for `HOLD_S` after an operator has transferred it there.
 3. The first eligible node of the stored preference leads.
 4. The leadership follows the time that clients wait (placement_costs.py).
@@ -42,7 +42,7 @@ STEADY_S: Final = 2.0
 """A preferred node must be eligible for so long. A new leader needs that time to judge the members."""
 
 RETRY_S: Final = 2.0
-"""The interval between two attempts of a leader of rank 0. It takes no proposals during an attempt."""
+"""The interval between two attempts of a leader that must hand over. It takes no proposals during an attempt."""
 
 _ANNOUNCEMENT: Final = "transfer leadership"
 
@@ -107,20 +107,34 @@ class Placement:
         load = self._take_load()
         if not core.leading.accepts() or not runtime.status.ready:
             return
-        fit = list(filter(core.health.judge.is_fit, core.leading.successors()))
+        fit = self._fit()
         if requested is not None and requested in fit:
             self._transfer(requested, "as an operator has requested")
         elif has_long_work(runtime) or core.is_changing:
             self._costs = None
+        elif core.id in runtime.departure.draining:
+            self._resign(self._eligible(fit, now), "because it is stopping", now)
         elif not core.configuration.rank(core.id) and core.rule.callback is None:
-            fit = [one for one in fit if one in runtime.replica.answering()]
-            if fit and now >= self._retry_at:
-                self._retry_at = now + RETRY_S
-                self._transfer((self._preferred_among(fit) or fit)[0], "because its own rank is 0")
+            self._resign([one for one in fit if one in runtime.replica.answering()], "because its own rank is 0", now)
         elif now < self._hold_until:
             self._costs = None
         else:
             self._place(self._eligible(fit, now), load, now)
+
+    def hand_over(self) -> None:
+        """If this node leads, transfer to the best successor before it closes. A draining one is the last resort."""
+        replica = self._runtime.replica
+        if replica.core.role == LEADER:
+            replica.transfer_leadership(next(iter(self._fit()), None))
+
+    def _fit(self) -> list[int]:
+        core, draining = self._runtime.replica.core, self._runtime.departure.draining
+        return [one for one in core.leading.successors() if core.health.judge.is_fit(one) and one not in draining]
+
+    def _resign(self, candidates: list[int], why: str, now: float) -> None:
+        if candidates and now >= self._retry_at:
+            self._retry_at = now + RETRY_S
+            self._transfer((self._preferred_among(candidates) or candidates)[0], why)
 
     def _place(self, eligible: list[int], load: Load, now: float) -> None:
         me = self._runtime.node_id

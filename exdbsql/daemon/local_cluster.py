@@ -218,7 +218,7 @@ class LocalCluster:
         self._reap(node)
 
     def terminate(self, node: int) -> int:
-        """Send SIGTERM, and return the exit code. A node that does not stop in time is killed, and NodeError raised."""
+        """Stop a node without a drain, and return the exit code. If that takes too long, kill it and raise NodeError."""
         self._ask_to_stop(node)
         try:
             return self._reap(node, STOP_TIMEOUT_S)
@@ -243,9 +243,8 @@ class LocalCluster:
         return self.processes[node]
 
     def _ask_to_stop(self, node: int) -> None:
-        self._process(node).terminate()
-        if sys.platform != "win32":
-            self.resume(node)
+        self._process(node).send_signal(signal.SIGINT)
+        self.resume(node)
 
     def _reap(self, node: int, timeout_s: float | None = None) -> int:
         code = self.processes[node].wait(timeout_s)

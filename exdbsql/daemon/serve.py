@@ -4,8 +4,9 @@ Client ports are bound first, so a conflict is found before other nodes see this
 service's event loop. If it ends (duplicate node id, different dictionary, stopped cluster), the process exits with the
 reason.
 
-On SIGTERM, SIGINT or SIGHUP, the service cancels statements, rolls back transactions and notifies clients. The node
-then transfers leadership and leaves, so the others need not wait for a timeout.
+At a stop, the service cancels statements, rolls back transactions and notifies clients. The node then transfers
+leadership and leaves, so the others need not wait for a timeout. On SIGTERM it first drains (drain.py), until any other
+reason to stop arrives.
 """
 
 import asyncio
@@ -15,10 +16,11 @@ import signal
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, wait
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from queue import Empty, SimpleQueue
+from time import monotonic
 from types import FrameType
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.api import open_durable, open_in_memory, state_folder
 from exdbsql.backup.salvage import back_up
@@ -29,8 +31,10 @@ from exdbsql.common.machine_memory import budget_bytes, size_bytes
 from exdbsql.common.schedule import Schedule, running
 from exdbsql.daemon.authentication import auth_policy
 from exdbsql.daemon.config import ExchangeSection, NodeConfig
+from exdbsql.daemon.drain import drain
 from exdbsql.daemon.log_writer import Output
 from exdbsql.daemon.patient_imports import patient_imports
+from exdbsql.daemon.signals import handling_stop_signals
 from exdbsql.database.database import Database
 from exdbsql.database.exchange_schedule import ExchangeSchedule
 from exdbsql.database.startup_schema import load_startup_schema
@@ -110,7 +114,9 @@ class NodeProcess:
         self._greeting = greeting
         self._say = say
         # An Event has a lock, on which a signal that comes beside another one would wait for ever.
-        self._end: SimpleQueue[None] = SimpleQueue()
+        self._end: SimpleQueue[int | None] = SimpleQueue()
+        """The reasons to stop: the number of a signal, or None."""
+        self._is_initializing = initialize is not None
         self._failure: BaseException | None = None
         self._listening: Future[None] | None = None
         self.http: HttpService | None = None
@@ -151,7 +157,8 @@ class NodeProcess:
         sockets = allow_clients(wanted + pending.limit)
         pending.limit = min(pending.limit, max(sockets - wanted, sockets // 8, 1))
         self.service.max_connections = min(wanted, max(sockets - pending.limit, 1))
-        with _signals(self._stop_on_signal):
+        drained_s = 0.0
+        with handling_stop_signals(self._stop_on_signal):
             self.service.start()
             try:
                 self._start_http()
@@ -161,16 +168,37 @@ class NodeProcess:
                 if self._initializer is not None:
                     self.database.engine.supervisor.start("initialization", self._initialize, self._initializer)
                 with running(*self._schedules, supervisor=self.database.engine.supervisor):
-                    self._wait_for_end()
+                    if self._wait_for_end() == signal.SIGTERM and not self._is_initializing:
+                        drained_s = self._drain()
             finally:
                 if self.http is not None:
                     self.http.begin_shutdown()
                 if self.database.replication is not None:  # an entry that waits for a file can block the service's loop
                     self.database.engine.disk.is_closing = True
-                self.service.stop(self._close_database)
+                self.service.stop(self._close_database, drained_s)
         if self._failure is not None:
             raise self._failure
         self._say(f"{self._name} has stopped")
+
+    def _drain(self) -> float:
+        """Return how long it took. A node that has never been ready needs no delay, because nothing routes to it."""
+        section, replication, began = self._config.shutdown, self.database.replication, monotonic()
+        delay_s = section.delay if replication is None or replication.has_synchronised else 0.0
+        if self.http is not None:
+            self.http.begin_shutdown()
+        for schedule in self._schedules:
+            schedule.stop()
+        if delay_s or self.service.links:
+            limit_s = delay_s + section.timeout
+            self._say(f"{self._name} drains for at most {limit_s:g} s; a second signal stops it at once")
+        drain(self.service, delay_s, section.timeout, self._is_ended_within)
+        return monotonic() - began
+
+    def _is_ended_within(self, timeout_s: float) -> bool:
+        with suppress(Empty):
+            self._end.get(timeout=timeout_s)
+            return True
+        return False
 
     def _close_database(self) -> None:
         replication = self.database.replication
@@ -218,6 +246,7 @@ class NodeProcess:
                 self._failure = error
                 self._end.put(None)
         else:
+            self._is_initializing = False
             if self.http is not None:
                 self.http.end_initialization()
 
@@ -251,13 +280,13 @@ class NodeProcess:
         finally:
             self._end.put(None)
 
-    def _wait_for_end(self) -> None:
+    def _wait_for_end(self) -> int | None:
         while True:
             with suppress(Empty):  # a bound, because a wait without one holds signals up on some systems
                 return self._end.get(timeout=1.0)
 
     def _stop_on_signal(self, number: int, frame: FrameType | None) -> None:
-        self._end.put(None)
+        self._end.put(number)
 
     def _stop_at_eof(self) -> None:
         with suppress(OSError):
@@ -345,16 +374,3 @@ def allow_clients(wanted: int) -> int:
     soft = files if hard == resource.RLIM_INFINITY else min(files, hard)
     resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
     return max(soft - FILES_BESIDE_CLIENTS, soft // 2)
-
-
-@contextmanager
-def _signals(handler: Callable[[int, FrameType | None], Any]) -> Iterator[None]:
-    numbers = [signal.SIGTERM, signal.SIGINT]
-    if hasattr(signal, "SIGHUP") and signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # as nohup has it
-        numbers.append(signal.SIGHUP)
-    before = [signal.signal(number, handler) for number in numbers]
-    try:
-        yield
-    finally:
-        for number, old in zip(numbers, before, strict=True):
-            signal.signal(number, old)

@@ -52,6 +52,11 @@ class ReplicationHandler(MessageHandler):
         self._streaming = dict.fromkeys((*frontend.KINDS, frontend.RUN), self._in_stream) | self._closing
         self._streaming |= {frontend.COPY_DATA: self._feedback, frontend.COPY_DONE: self._end_stream}
 
+    @property
+    def is_streaming(self) -> bool:
+        """Whether the client receives the changes of a slot."""
+        return self._sender is not None
+
     def _in_pool(self, work: Callable[..., Any], *arguments: object) -> Any:
         session = self.session
         return self._executor.offload_statement(
@@ -177,6 +182,9 @@ class ReplicationConnection(PostgresConnection):
         """Note that the client is alive."""
         self._handler.heard_at = monotonic()
         self._submit(data)
+
+    def _awaits_events(self) -> bool:
+        return self._handler.is_streaming
 
     def _has_input(self) -> bool:
         self._read_if_room()

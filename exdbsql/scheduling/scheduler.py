@@ -17,6 +17,7 @@ from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable
 from functools import partial
+from time import monotonic
 from typing import Any, Final, Generic, Protocol, TypeVar
 
 from exdbsql.auth.tls_transport import TlsTransport
@@ -93,6 +94,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
         self._farewell: Error | None = None
         self._cancel_again: asyncio.TimerHandle | None = None
         self._idle_timeout = IdleTimeout(session, self._terminate)
+        self._served_at = monotonic()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Register the connection with the scheduler."""
@@ -158,6 +160,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
     def resume_writing(self) -> None:
         """Continue after `pause_writing`."""
         self._may_write, self._may_serve = True, not self._is_closing and self._farewell is None
+        self._served_at = monotonic()
         self._wake_sender()
         self._run_next()
 
@@ -221,7 +224,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
             self._running, self._is_running = None, False
             self._after_serving()
             raise
-        self._running, self._is_running = None, False
+        self._running, self._is_running, self._served_at = None, False, monotonic()
         if not (self._may_serve and self._may_read) or self._when_idle is not None:
             self._after_serving()
 
@@ -311,6 +314,28 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
         self._wake_sender()
         if not self._is_running:
             self._say_goodbye(error)
+
+    def end_if_idle(self, error: Error, idle_s: float) -> None:
+        """Call `end` if the client has had no work for `idle_s`. With 0, also try after the running request."""
+        if self._farewell is not None or self._is_closing:
+            return
+        if self._awaits_events():
+            self.end(error)
+        elif self._has_work():
+            if not idle_s and self._when_idle is None:
+                self._when_idle = partial(self.end_if_idle, error, idle_s)
+        elif monotonic() >= self._served_at + idle_s:
+            self.end(error)
+
+    def _has_work(self) -> bool:
+        """Whether a request, a transaction, a COPY or a result is unfinished."""
+        if self._is_running or self._queue or not self._may_write:
+            return True
+        return self._session.state != "idle" or bool(self._session.block.cursors)
+
+    def _awaits_events(self) -> bool:
+        """Whether the running request only waits for what other sessions commit, and so need never end."""
+        return False
 
     def _end_by_command(self, error: Error) -> None:
         """``pg_terminate_backend``, or the loss of an advisory lock. A client that does not read is cut off."""

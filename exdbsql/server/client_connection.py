@@ -80,6 +80,15 @@ class ClientConnection(ScheduledConnection[Request]):
                 self._write(self._handler.refuse(request, StatementCancelled.error()))
                 return
 
+    def _has_work(self) -> bool:
+        return super()._has_work() or self._handler.has_unread_results
+
+    def _awaits_events(self) -> bool:
+        match self._running:
+            case (_, "call", ["notifications", *_], _):
+                return not self._session.block.is_open
+        return False
+
     def _refuse(self, error: Error) -> None:
         """Report a fatal error and close the connection."""
         self._write(messages.encode(messages.refused(error)))

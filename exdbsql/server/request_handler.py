@@ -75,6 +75,11 @@ class RequestHandler:
         self._copy_in: CopyIn | None = None
         self._copy_out: CopyOut | None = None
 
+    @property
+    def has_unread_results(self) -> bool:
+        """Whether the client may still ask for the rest of a result or of a COPY TO."""
+        return bool(self._results) or self._copy_out is not None
+
     def outlives_client(self, request: Request) -> bool:
         """Whether the request is a commit, whose outcome a lost client may ask another node for."""
         return request[1].endswith(("commit", NAMED))

@@ -44,7 +44,7 @@ RESERVED_CONNECTIONS: Final = 3
 """PostgreSQL's default of `superuser_reserved_connections`."""
 CLOSING_TIMEOUT_S: Final = 5.0
 EXIT_TIMEOUT_S: Final = 0.5
-"""Replaces `CLOSING_TIMEOUT_S` when the program exits."""
+"""Replaces `CLOSING_TIMEOUT_S` when the program exits, or after a long drain."""
 LAST_STATEMENTS_S: Final = 1.0
 """The last wait for statements that cannot be cancelled, such as ALTER CLUSTER STOP or a Python function."""
 HANG_CHECK_S: Final = 1.0
@@ -88,7 +88,7 @@ class SqlService(Scheduler):
             auth or AuthPolicy(), lambda: database.engine.dictionary.access, keyring=database.engine.keyring
         )
         self._settings, self._config_file = settings or {}, config_file
-        self.is_stopping = False
+        self.is_stopping = self.is_drained = False
         self._stop_lock = new_lock()
         """Only one thread stops the service. Another would wait for work that the ending loop never runs."""
         self._thread: threading.Thread | None = None
@@ -160,16 +160,27 @@ class SqlService(Scheduler):
         self.fibers.close()
         self.loop.close()
 
-    def stop(self, stop_listener: Callable[[], object] | None = None) -> None:
+    def end_idle_clients(self, idle_s: float, awaits_logins: bool) -> None:
+        """Close the port, end the sessions that have been idle for `idle_s`, and set `is_drained`. Call it in the loop."""
+        assert self._server is not None
+        self._server.close()
+        farewell = self.farewell()
+        for link in list(self.links):
+            link.end_if_idle(farewell, idle_s)
+        self.is_drained = not (self.links or (awaits_logins and self.logins))
+
+    def stop(self, stop_listener: Callable[[], object] | None = None, drained_s: float = 0.0) -> None:
         """Take no more clients, stop the statements that run, close every connection, end the threads.
 
         Args:
             stop_listener: ends a listener that runs in the service's loop. It is called after the last statement.
+            drained_s: how long clients have had to finish. It shortens the wait for their connections to close.
         """
+        timeout_s = max(CLOSING_TIMEOUT_S - drained_s, min(CLOSING_TIMEOUT_S, EXIT_TIMEOUT_S))
         atexit.unregister(self._stop_at_exit)
         with self._stop_lock:
             if self._is_serving:
-                asyncio.run_coroutine_threadsafe(self._close(CLOSING_TIMEOUT_S), self.loop).result()
+                asyncio.run_coroutine_threadsafe(self._close(timeout_s), self.loop).result()
                 self._end_threads(stop_listener)
 
     def _stop_at_exit(self) -> None:

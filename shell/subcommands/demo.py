@@ -79,7 +79,7 @@ class _NodeCommands:
     def table(self) -> tuple[Command, ...]:
         return (
             self._command("start", "start a node and wait until it has caught up", self._start),
-            self._command("stop", "shut a node down (SIGTERM)", self._stop),
+            self._command("stop", "shut a node down (SIGINT)", self._stop),
             self._command("kill", "crash a node (SIGKILL)", self._kill),
         )
 

@@ -118,7 +118,7 @@ def test_a_stop_during_a_long_entry_is_no_failure(tmp_path: Path, monkeypatch: p
     config, apply = configured(tmp_path, is_disk=True), Engine.apply_ddl
 
     def after_the_close(engine: Engine, *arguments: Any) -> object:
-        os.kill(os.getpid(), signal.SIGTERM)
+        os.kill(os.getpid(), signal.SIGINT)
         while engine.disk.failure is None:
             sleep(0.01)
         return apply(engine, *arguments)
