@@ -1,18 +1,21 @@
 """Tracks the version and lag of every member, on every node. Only monitoring uses the results.
 
 A node sends PROGRESS to its peers at each tick at which its log positions have changed, so an idle cluster sends
-nothing. A site appends the report on its exchanges when that has changed. Earlier versions ignore it.
+nothing. A site appends the report on its exchanges when that has changed. Other nodes append the members that they
+know to be in another cluster. Earlier versions ignore both.
 """
 
 from bisect import bisect_right
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from math import inf
 from time import time
 from typing import Final, NamedTuple
 
 from exdbsql.cluster.features import VERSION
+from exdbsql.cluster.host.foreign_members import ForeignMembers
 from exdbsql.cluster.host.site_reports import SiteReport
+from exdbsql.cluster.replica.status import ReplicaStatus
 from exdbsql.cluster.transport.frames import PROGRESS
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.errors import ProtocolError
@@ -42,6 +45,8 @@ class _Member:
     commit: int = 0
     sent: tuple[int, int] | None = None
     reported: SiteReport | None = None
+    foreign: dict[int, int] = field(default_factory=dict)
+    foreign_sent: dict[int, int] = field(default_factory=dict)
 
 
 class MemberProgress:
@@ -51,12 +56,14 @@ class MemberProgress:
         known: the progress by node id. The dict is replaced and never modified, so any thread may read it.
         reports: likewise, the last report of each site. It outlasts the connection.
         own_reports: the reports of this node, by receiver. Any thread may replace the dict.
+        foreign: the members that hold the data of another cluster.
     """
 
     def __init__(self, node_id: int, send: Callable[[int, Frame], bool]) -> None:
         self.known = {node_id: Progress(VERSION)}
         self.reports: dict[int, SiteReport] = {}
         self.own_reports: dict[int, SiteReport] = {}
+        self.foreign = ForeignMembers()
         self._node_id = node_id
         self._send = send
         self._sites_at = 0.0
@@ -76,6 +83,24 @@ class MemberProgress:
         member.version, member.commit, member.applied = frame[1:4]
         if frame[4:] and (report := SiteReport.from_wire(frame[4], time())):
             self.reports = self.reports | {node_id: report}
+        if frame[5:]:
+            member.foreign = _read_foreign(frame[5])
+
+    def follow_foreign(self, status: ReplicaStatus, connected: Collection[int]) -> None:
+        """Review the members in other clusters, and report a change to the peers. Sites take no part in that."""
+        peers = {one: self._members[one] for one in connected if one in self._members}
+        joined = {one for one, member in peers.items() if member.applied}
+        trusted = {one: peers[one] for one in joined & status.present - status.sites - status.confined}
+        reported = [finding for member in trusted.values() for finding in member.foreign.items()]
+        if reported or self.foreign.has_findings:
+            others = {one.node_id: one for one in status.members if one.node_id != self._node_id}
+            self.foreign.review(status.cluster, others, connected, joined, reported)
+        found = self.foreign.clusters
+        for node_id, member in trusted.items():
+            if member.foreign_sent != found:
+                frame = [PROGRESS, VERSION, status.commit, status.applied, None, [*map(list, found.items())]]
+                if self._send(node_id, frame):
+                    member.foreign_sent = found
 
     def tick(
         self,
@@ -126,3 +151,9 @@ class MemberProgress:
             if age >= RESOLUTION_S or not is_present:
                 return Progress(version, member.applied, head - member.applied, round(age, 1))
         return Progress(version, member.applied, 0, 0.0)
+
+
+def _read_foreign(wire: object) -> dict[int, int]:
+    if type(wire) is not list or any(type(one) is not list or [*map(type, one)] != [int, int] for one in wire):
+        raise ProtocolError("malformed progress frame")
+    return dict(wire)

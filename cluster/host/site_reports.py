@@ -4,34 +4,39 @@ from typing import Any, Final, NamedTuple
 
 MAX_ERROR: Final = 500
 _MAX_NUMBER: Final = 1 << 53
+_MAX_TIME: Final = 1 << 37
 
 
 class SiteReport(NamedTuple):
-    """A report. Its time travels as an age, so the two clocks need not agree.
+    """A report. Its last success travels as an age, so the two clocks need not agree.
 
     Attributes:
         last_success: the Unix time since which every schedule has succeeded, or None.
         backlog: the site's own changes that the voter lacks.
         quarantined: the changes that the site has set aside.
         error: that of a failing schedule, or "".
+        certificate_expires_at: the earliest end among its certificates as a Unix time, or None.
     """
 
     last_success: float | None
     backlog: int
     quarantined: int
     error: str
+    certificate_expires_at: int | None = None
 
     def to_wire(self, now: float) -> list[Any]:
         """Encode the report at a Unix time."""
         age_s = -1 if self.last_success is None else max(0, round(now - self.last_success))
-        return [age_s, self.backlog, self.quarantined, _one_line(self.error)]
+        return [age_s, self.backlog, self.quarantined, _one_line(self.error), self.certificate_expires_at]
 
     @staticmethod
     def from_wire(wire: object, now: float) -> "SiteReport | None":
         """Decode a report at a Unix time. Return None if it is malformed."""
         match wire:
-            case [int(age_s), int(backlog), int(held), str(error), *_] if 0 <= backlog | held < _MAX_NUMBER:
-                return SiteReport(now - age_s if 0 <= age_s < now else None, int(backlog), int(held), _one_line(error))
+            case [int(age_s), int(backlog), int(held), str(error), *more] if 0 <= backlog | held < _MAX_NUMBER:
+                last_success = now - age_s if 0 <= age_s < now else None
+                end = more[0] if more and type(more[0]) is int and 0 <= more[0] < _MAX_TIME else None
+                return SiteReport(last_success, int(backlog), int(held), _one_line(error), end)
         return None
 
 

@@ -8,10 +8,12 @@ also requires one from a dialling node. Unlike in OpenSSL, 2 implies 1. Python's
 import logging
 import os
 import ssl
+from pathlib import Path
 from typing import Any, Final
 
 from exdbsql.cluster.parameters import SslParameters, wrong
 from exdbsql.schema.errors import InvalidParameterError
+from exdbsql.schema.threads.locks import new_lock
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -21,7 +23,7 @@ _DER: Final = 2  # _ssl.ENCODING_DER
 
 
 class TlsContexts:
-    """A node's contexts. Each new connection uses the current files, or the last usable ones.
+    """A node's contexts. Each new connection uses the current files, or the last usable ones. Thread-safe.
 
     Raises:
         InvalidParameterError: the initial files cannot be used.
@@ -31,8 +33,9 @@ class TlsContexts:
         if not parameters.cert_file_pem:
             raise wrong("ssl_params.cert_file_pem", "is missing: a node needs a certificate to accept connections")
         self._parameters = parameters
+        self._lock = new_lock()
         self._versions = self._file_versions()
-        self._server, self._client = self._load()
+        self._server, self._client, self._chain = self._load()
 
     def for_accepting(self) -> ssl.SSLContext:
         """The context for one incoming connection."""
@@ -44,20 +47,31 @@ class TlsContexts:
         self._reload()
         return self._client
 
-    def _load(self) -> tuple[ssl.SSLContext, ssl.SSLContext]:
-        return context_of(self._parameters, server=True), context_of(self._parameters, server=False)
+    def in_use(self) -> tuple[bytes, tuple[bytes, ...]]:
+        """The chain that a new connection gets, as PEM, and the trusted authorities, as DER."""
+        self._reload()
+        return self._chain, tuple(self._client.get_ca_certs(binary_form=True))
+
+    def _load(self) -> tuple[ssl.SSLContext, ssl.SSLContext, bytes]:
+        given = self._parameters
+        server, client = context_of(given, server=True), context_of(given, server=False)
+        try:
+            return server, client, Path(given.cert_file_pem).read_bytes()
+        except OSError as error:
+            raise _unusable("cert_file_pem", given.cert_file_pem, error) from None
 
     def _reload(self) -> None:
-        versions = self._file_versions()
-        if versions == self._versions:
-            return
-        self._versions = versions
-        try:
-            self._server, self._client = self._load()
-        except InvalidParameterError as error:
-            log.warning("keeping the previous TLS certificates: %s", error.message)
-        else:
-            log.info("reloaded the TLS certificates")
+        with self._lock:
+            versions = self._file_versions()
+            if versions == self._versions:
+                return
+            self._versions = versions
+            try:
+                self._server, self._client, self._chain = self._load()
+            except InvalidParameterError as error:
+                log.warning("keeping the previous TLS certificates: %s", error.message)
+            else:
+                log.info("reloaded the TLS certificates")
 
     def _file_versions(self) -> list[object]:
         given = self._parameters

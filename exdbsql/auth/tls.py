@@ -36,14 +36,14 @@ class ServerCertificate:
     def __init__(self, cert_file: Path, key_file: Path) -> None:
         self.files = cert_file, key_file
         self._loaded = self._reported = self._file_versions()
-        self._context = self._load()
+        self._context, self._chain = self._load()
 
     def context(self) -> ssl.SSLContext:
         """The context for a new connection. The previous one stays in use while the files are invalid."""
         versions = self._file_versions()
         if versions != self._loaded:
             try:
-                self._context, self._loaded = self._load(), versions
+                (self._context, self._chain), self._loaded = self._load(), versions
                 log.info("reloaded certificate %s", self.files[0])
             except InterfaceError as error:
                 if versions != self._reported:
@@ -51,13 +51,18 @@ class ServerCertificate:
             self._reported = versions
         return self._context
 
+    def in_use(self) -> tuple[bytes, tuple[bytes, ...]]:
+        """The chain that a new connection gets, as PEM. There are no trusted authorities."""
+        self.context()
+        return self._chain, ()
+
     def _file_versions(self) -> list[tuple[int, ...]]:
         try:
             return [(s.st_ino, s.st_size, s.st_mtime_ns, s.st_ctime_ns) for s in map(os.stat, self.files)]
         except OSError:
             return []
 
-    def _load(self) -> ssl.SSLContext:
+    def _load(self) -> tuple[ssl.SSLContext, bytes]:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         context.options |= ssl.OP_NO_RENEGOTIATION | ssl.OP_NO_TICKET
@@ -65,13 +70,13 @@ class ServerCertificate:
         cert_file, key_file = self.files
         try:
             context.load_cert_chain(cert_file, key_file, password="")  # without a password, OpenSSL would prompt
+            return context, Path(cert_file).read_bytes()
         except OSError as error:
             raise InterfaceError(
                 f"cannot load certificate {cert_file} with key {key_file}: {reason_of(error)}",
                 sqlstate=states.CONFIG_FILE_ERROR,
                 hint="Both files must be in PEM format, and the key must not be encrypted.",
             ) from error
-        return context
 
 
 def client_context(sslmode: str, sslrootcert: str | None) -> ssl.SSLContext:

@@ -27,6 +27,8 @@ from exdbsql.commands.configuration.setting_definitions import OF_TRANSACTION, s
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.syntax.control import Show
 from exdbsql.common.result import Answer, ColumnInfo, Row, Shape
+from exdbsql.monitoring.status import cluster_status
+from exdbsql.monitoring.warnings import cluster_warnings
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.bound.binder import shown_entry
 from exdbsql.schema.changes.entries import security_of
@@ -349,6 +351,11 @@ def _cluster(session: ClusterSession) -> Answer:
         "bytes sent": info.bytes_sent,
         "bytes received": info.bytes_recv,
     }
+    status = cluster_status(calls.node)
+    tolerated = status.quorum.tolerated_failures
+    facts["voters that may fail"] = "unknown: quorumCallback decides" if tolerated is None else tolerated
+    if warnings := "\n".join(cluster_warnings(status)):
+        facts["warnings"] = warnings
     if preferred := calls.node.operator.preferred_leaders():
         members = {member.node_id for member in report.members}
         facts["preferred leaders"] = ", ".join(

@@ -29,6 +29,7 @@ from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.large.publication import spill_for_commit
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.monitoring.certificates import CertificateWatch
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.replication.rehearsals import rehearse_commit
 from exdbsql.replication.system_keeper import SystemKeeper
@@ -66,6 +67,7 @@ class Database:
         locks: the lock manager.
         broker: delivers notifications to the sessions.
         statistics: the counters and statement statistics.
+        certificates: the certificates of its ports.
         watch: the watchdog that enforces statement limits.
         replication: the node's replicator, or None.
         storage: the durable storage, or None for an in-memory database.
@@ -91,6 +93,7 @@ class Database:
         engine.exchange.lock_free_rows = self.locks.local.lock_free_rows
         self.broker = NotificationBroker() if replication is None else replication.log.broker
         self.statistics = Statistics()
+        self.certificates = CertificateWatch(engine.supervisor)
         self.watch = Watchdog(engine.supervisor)
         self.replication = replication
         self.storage = storage
@@ -375,6 +378,7 @@ class Database:
             session.end(deadline - monotonic())
         if self.replication is not None:
             self.replication.close()
+        self.certificates.close()
         self.system_keeper.close()
         if self._archiver is not None:
             self._archiver.close()

@@ -111,7 +111,8 @@ class ExchangeSchedule(NodeSchedule):
         is_first = self._name == min(self._database.statistics.exchanges)  # One schedule reports for all.
         if is_first and self._node.params.hub_only and monotonic() >= self._report_at:
             self._report_at = monotonic() + REPORT_S
-            report_to_hub(self._database.engine, self._node, chain(*self._database.statistics.exchanges.values()))
+            exchanges = chain(*self._database.statistics.exchanges.values())
+            report_to_hub(self._database.engine, self._node, exchanges, self._database.certificates.statuses())
         return super()._step()
 
     def _publish(self) -> None:

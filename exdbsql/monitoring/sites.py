@@ -7,18 +7,21 @@ from typing import TYPE_CHECKING
 from exdbsql.cluster.host.site_reports import SiteReport
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.dots.version_vectors import node_of
-from exdbsql.monitoring.status_types import ClusterStatus, ExchangeStatus, SiteStatus
+from exdbsql.monitoring.status_types import CertificateStatus, ClusterStatus, ExchangeStatus, SiteStatus
 from exdbsql.schema.distribution.knowledge import Knowledge
 
 if TYPE_CHECKING:
     from exdbsql.cluster.host.node import ClusterNode
 
 
-def report_to_hub(engine: Engine, node: "ClusterNode", exchanges: Iterable[ExchangeStatus]) -> None:
+def report_to_hub(
+    engine: Engine, node: "ClusterNode", exchanges: Iterable[ExchangeStatus], certificates: Iterable[CertificateStatus]
+) -> None:
     """Tell each connected node about the schedules that name it, once one of them has run."""
     held, connected = _quarantined(engine).total(), {one.node_id for one in node.active_nodes()}
+    end = min((int(one.expires_at) for one in certificates), default=None)
     node.member_progress.own_reports = {
-        peer: SiteReport(_last_success(own), _backlog(engine, node, peer), held, _error(own))
+        peer: SiteReport(_last_success(own), _backlog(engine, node, peer), held, _error(own), end)
         for peer, own in _by_node(exchanges).items()
         if peer in connected and any(one.successes or one.failures for one in own)
     }
@@ -47,6 +50,7 @@ def site_statuses(
                 error=error or None,
                 quarantined=held[site],
                 quarantined_on_site=report.quarantined if report else None,
+                certificate_expires_at=report.certificate_expires_at if report else None,
             )
 
 

@@ -18,6 +18,7 @@ from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.mvcc.base.row_sizes import KEY_ENTRY_BYTES, row_size_function
 from exdbsql.engine.mvcc.places import row_cache_counts
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.monitoring.certificates import CertificateWatch
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.readiness import why_not_ready
 from exdbsql.monitoring.sites import site_statuses
@@ -33,6 +34,8 @@ from exdbsql.monitoring.status_types import (
     TableStatus,
     TaskStatus,
 )
+from exdbsql.monitoring.voters import available_nodes, tolerated_failures
+from exdbsql.monitoring.warnings import certificate_warnings, cluster_warnings
 from exdbsql.replication.storage_health import has_failing_storage, storage_state
 from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.access import SUPERUSER, Access, ObjectKey
@@ -80,6 +83,7 @@ class MonitoredDatabase(Protocol):
     statistics: Statistics
     storage: Storage | NodeStorage | None
     backups: BackupSource
+    certificates: CertificateWatch
 
     @property
     def is_closed(self) -> bool:
@@ -90,7 +94,7 @@ class MonitoredDatabase(Protocol):
 
 
 def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, tables: bool = True) -> Status:
-    """The status as the role `user` may see it. With ``tables=False``, the lists of tables and sites stay empty."""
+    """The status as the role `user` may see it. With ``tables=False``, it lists no tables, sites or certificates."""
     statistics, access = database.statistics, database.engine.dictionary.access
     cluster, role = None, "standalone"
     health, wants_clients = storage_state(database.engine), True
@@ -111,6 +115,7 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
     backup, archive = database.backups.schedule, database.backups.archive_status()
     exchanges = tuple(chain(*statistics.exchanges.values()))
     sites = tuple(site_statuses(database.engine, node, cluster, exchanges)) if cluster and tables else ()
+    certificates = database.certificates.statuses() if tables else ()
     failures = PROCESS.failures | database.engine.supervisor.failures
     tasks = tuple(TaskStatus(name, *failures[name]) for name in sorted(failures))
     if not access.is_superuser(user):
@@ -132,6 +137,8 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
         archive=archive,
         exchanges=exchanges,
         sites=sites,
+        certificates=certificates,
+        warnings=(*(cluster_warnings(cluster) if cluster else ()), *certificate_warnings(certificates, sites, time())),
         failed_tasks=tasks,
         oldest_snapshot=_oldest_snapshot(database),
         durable=database.storage is not None,
@@ -255,7 +262,9 @@ def _disk(disk: Disk) -> DiskStatus | None:
 def cluster_status(node: ClusterNode) -> ClusterStatus:
     """The cluster as a node sees it."""
     report, state, info = node.quorum_report(), node.cluster_state(), node.info()
-    health = {**node.status().health, node.node_id: node.health()}
+    status, foreign = node.status(), node.member_progress.foreign.clusters
+    health = {**status.health, node.node_id: node.health()}
+    available = available_nodes(status, health)
     round_trips_s = {node.node_id: 0.0} | {one: round(ms / 1000, 6) for one, ms in node.round_trips.measured_ms.items()}
     members = tuple(
         MemberStatus(
@@ -263,6 +272,8 @@ def cluster_status(node: ClusterNode) -> ClusterStatus:
             *node.progress_of(one.node_id),
             health.get(one.node_id) if one.state == "active" else None,
             round_trips_s.get(one.node_id) if one.state == "active" else None,
+            one.state == "active" and one.node_id in available if one.qrank else None,
+            f"{foreign[one.node_id]:016x}" if one.node_id in foreign else None,
         )
         for one in report.members
     )
@@ -277,7 +288,8 @@ def cluster_status(node: ClusterNode) -> ClusterStatus:
         applied=state.applied,
         feature_level=node.feature_level,
         quorum=QuorumStatus(
-            report.has_quorum, report.present_rank, report.total_rank // 2 + 1, report.total_rank, report.reason
+            *(report.has_quorum, report.present_rank, report.total_rank // 2 + 1, report.total_rank, report.reason),
+            tolerated_failures(status, available, has_quorum=report.has_quorum),
         ),
         members=members,
         remote_commits=info.rtrans_commit,

@@ -18,6 +18,8 @@ class MemberStatus:
         lag_entries, lag_s: the number of committed entries after that position, and the age of the oldest.
         health: the state of an active member, such as "healthy" or "stalled".
         round_trip_s: the least time that an active member took to answer one of the last five pings.
+        is_available: whether a quorum could rely on this voter now. It is None for rank 0.
+        foreign_cluster_id: the other cluster whose data it holds.
     """
 
     node_id: int
@@ -34,17 +36,24 @@ class MemberStatus:
     lag_s: float | None
     health: str | None = None
     round_trip_s: float | None = None
+    is_available: bool | None = None
+    foreign_cluster_id: str | None = None
 
 
 @lazy_dataclass(frozen=True)
 class QuorumStatus:
-    """The sums of the ranks."""
+    """The sums of the ranks.
+
+    Attributes:
+        tolerated_failures: how many more voters may fail, whichever they are. It is None under a `quorumCallback`.
+    """
 
     has_quorum: bool
     present_rank: int
     needed_rank: int
     total_rank: int
     reason: str
+    tolerated_failures: int | None = None
 
 
 @lazy_dataclass(frozen=True)
@@ -190,6 +199,7 @@ class SiteStatus:
         backlog: the site's own changes that this node lacked at the last report.
         error: those of the failing schedules. Only superusers see it.
         quarantined, quarantined_on_site: the site's changes that this node has set aside, and those that the site has.
+        certificate_expires_at: the earliest end among the certificates of the site.
     """
 
     node_id: int
@@ -201,6 +211,22 @@ class SiteStatus:
     error: str | None
     quarantined: int
     quarantined_on_site: int | None
+    certificate_expires_at: float | None = None
+
+
+@lazy_dataclass(frozen=True)
+class CertificateStatus:
+    """A certificate that new connections depend on.
+
+    Attributes:
+        port: "cluster", or "sql", which includes HTTP.
+        kind: "leaf", "intermediate" or "authority".
+    """
+
+    port: str
+    kind: str
+    subject: str
+    expires_at: float
 
 
 @lazy_dataclass(frozen=True)
@@ -244,6 +270,7 @@ class Status:
         discarded_files: the names of the scripts with discarded rows in `state_dir`.
         failed_tasks: the background tasks of the database and its process that have ever failed.
         oldest_snapshot: None if no snapshot keeps old rows.
+        warnings: the problems with members and certificates, each with its remedy.
     """
 
     database: str
@@ -270,3 +297,5 @@ class Status:
     oldest_snapshot: SnapshotStatus | None = None
     sites: tuple[SiteStatus, ...] = ()
     archive: ArchiveStatus | None = None
+    certificates: tuple[CertificateStatus, ...] = ()
+    warnings: tuple[str, ...] = ()

@@ -9,6 +9,7 @@ from exdbsql.commands.context import CommandDatabase
 if TYPE_CHECKING:
     from exdbsql.common.notifications import NotificationBroker, Sent
     from exdbsql.engine.txn.transaction import Transaction
+    from exdbsql.monitoring.certificates import CertificateWatch
     from exdbsql.monitoring.statistics import Statistics
     from exdbsql.replication.system_keeper import SystemKeeper
     from exdbsql.session.group_commit import GroupCommit
@@ -22,6 +23,7 @@ class SessionOwner(CommandDatabase, Protocol):
     broker: NotificationBroker
     locks: LockManager
     statistics: Statistics
+    certificates: CertificateWatch
     system_keeper: SystemKeeper
     watch: Watchdog
     group_commit: GroupCommit | None

@@ -52,11 +52,17 @@ def _summary(status: Document, previous: Document | None) -> Iterator[tuple[str,
         yield "Role", f"{status['role']} (node {cluster['node_id']}, term {cluster['term']}), {cluster['state']}"
         reason = cluster["quorum"]["reason"].removeprefix("no quorum: ").removeprefix("quorum: ")
         yield "Quorum", f"{'yes' if cluster['quorum']['has_quorum'] else 'NO'}, {reason}"
+        if (tolerated := cluster["quorum"].get("tolerated_failures")) is not None:
+            yield "May fail", f"{tolerated or 'NO'} more {'voters' if tolerated > 1 else 'voter'}"
         yield "Features", f"level {cluster['feature_level']} is active"
         if cluster["waits_for"]:
             yield "Waits for", cluster["waits_for"]
     if not status["ready"]:
         yield "Not ready", status["why_not_ready"]
+    for warning in status.get("warnings", ()):
+        yield "Warning", warning
+    if ends := [one["expires_at"] for one in status.get("certificates", ())]:
+        yield "Certificates", f"valid until {_time(min(ends))}"
     states = "{total} ({active} active, {waiting} waiting for a lock, {idle_in_transaction} idle in transaction)"
     yield "Connections", states.format_map(status["connections"])
     yield "Transactions", ", ".join(_counter(name, status, previous) for name in ("commits", "rollbacks", "conflicts"))
@@ -113,6 +119,7 @@ def _member(member: Document) -> Document:
     health = member.get("health") or "healthy"
     notes = {
         health: health != "healthy",
+        "in another cluster": member.get("foreign_cluster_id"),
         "leader": member["is_leader"],
         "this node": member["is_self"],
         "rank not counted": member["state"] == "active" and not member["counts"],

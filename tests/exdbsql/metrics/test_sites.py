@@ -13,8 +13,11 @@ from waiting import eventually
 
 
 def test_a_report_is_bounded_and_needs_no_common_clock():
-    assert SiteReport.from_wire(SiteReport(9e9, 1, 2, "\ud800").to_wire(9e9 + 5), 100) == (95, 1, 2, " ")
-    assert SiteReport.from_wire([1 << 63, 0, 0, "\x1b\n\u202e" + "x" * 9999], 100) == (None, 0, 0, "   " + "x" * 497)
+    assert SiteReport.from_wire(SiteReport(9e9, 1, 2, "\ud800", 7).to_wire(9e9 + 5), 100) == (95, 1, 2, " ", 7)
+    report = SiteReport.from_wire([1 << 63, 0, 0, "\x1b\n\u202e" + "x" * 9999], 100)
+    assert report == (None, 0, 0, "   " + "x" * 497, None)
+    for end in (-1, 1 << 60, "soon", 0.5):
+        assert SiteReport.from_wire([0, 0, 0, "", end], 100) == (100, 0, 0, "", None)
 
 
 @pytest.mark.parametrize(
