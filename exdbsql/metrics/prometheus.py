@@ -5,28 +5,32 @@ from functools import partial
 from typing import Final
 
 from prometheus_client import PROCESS_COLLECTOR, CollectorRegistry, Metric, generate_latest
+from prometheus_client.core import HistogramMetricFamily
 from prometheus_client.registry import Collector
 
 from exdbsql.backup.information import ArchiveStatus, ScheduleStatus
 from exdbsql.cluster.core.health_states import HEALTHY, STATES
+from exdbsql.monitoring.statements import BOUNDS_S, Histogram
 from exdbsql.monitoring.status_types import ClusterStatus, ExchangeStatus, MemberStatus, SiteStatus, Status, TableStatus
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
 
-def exposition(status: Status) -> bytes:
+def exposition(status: Status, durations: Histogram | None = None) -> bytes:
     """The body of ``/metrics``. It does not use the default registry, which belongs to the application."""
     registry = CollectorRegistry()
-    registry.register(_StatusCollector(status))
+    registry.register(_StatusCollector(status, durations))
     registry.register(PROCESS_COLLECTOR)
     return generate_latest(registry)
 
 
 class _StatusCollector(Collector):
-    def __init__(self, status: Status) -> None:
+    def __init__(self, status: Status, durations: Histogram | None) -> None:
         self._families: dict[str, Metric] = {}
         self._node(status)
         self._sessions(status)
+        if durations is not None:
+            self._durations(durations)
         if status.cluster is not None:
             self._cluster(status.cluster)
             self._add("discarded_files", len(status.discarded_files), "Files with discarded rows in state_dir.")
@@ -90,6 +94,11 @@ class _StatusCollector(Collector):
             ("idle_in_transaction", connections.idle_in_transaction),
         ):
             add("connections", count, "Open sessions by state.", state=state)
+
+    def _durations(self, durations: Histogram) -> None:
+        name, description = "exdbsql_statement_duration_seconds", "The durations of this node's statements and commits."
+        buckets = list(zip((*map(str, BOUNDS_S), "+Inf"), durations.counts, strict=True))
+        self._families[name] = HistogramMetricFamily(name, description, buckets, durations.sum_s)
 
     def _cluster(self, cluster: ClusterStatus) -> None:
         add, quorum = self._add, cluster.quorum

@@ -106,7 +106,7 @@ class Routes:
         role = self._rules.log_in(peer, request.headers.get("Authorization"), is_encrypted=is_encrypted)
         check_connect(self._database.dictionary, role)
         if request.path == "/metrics":
-            body = prometheus.exposition(self._status(role))
+            body = prometheus.exposition(self._status(role), self._database.statistics.statements.histogram())
             return web.Response(body=body, headers={"Content-Type": prometheus.CONTENT_TYPE})
         if request.path == "/status.json":
             return web.Response(text=json.dumps(asdict(self._status(role))), content_type="application/json")

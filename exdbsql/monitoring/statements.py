@@ -1,10 +1,11 @@
-"""Statistics per statement shape, for ``pg_stat_statements``.
+"""Statistics per statement shape, for ``pg_stat_statements``, and the histogram of all statements' durations.
 
 Timing is expensive beside a statement of a few microseconds. A fast call therefore earns *credit* for its shape: a
 number of calls that are only counted, and assumed to take as long. The general execution path still reads the clock,
 and spends credit only on calls that were fast.
 """
 
+from itertools import accumulate
 from math import inf, sqrt
 from sys import getsizeof
 from time import time
@@ -19,6 +20,15 @@ TIMED_FIRST: Final = 100
 """This many calls of a shape are timed before it earns credit."""
 CREDIT: Final = 255
 FAST_S: Final = 50e-6
+BOUNDS_S: Final = (FAST_S, *(step / 10**digits for digits in range(4, -1, -1) for step in (1, 2.5, 5)), 10.0, 60.0)
+"""The upper bounds of the histogram's buckets. A further bucket has no bound. Untimed calls belong to the first."""
+
+
+class Histogram(NamedTuple):
+    """The number of statements up to each of `BOUNDS_S`, followed by that of all, and the sum of their durations."""
+
+    counts: list[int]
+    sum_s: float
 
 
 class ShapeKey(NamedTuple):
@@ -76,9 +86,13 @@ class Usage:
         """The number of successful calls."""
         return self.timed + self._granted - self.credit
 
+    def untimed(self) -> tuple[int, float]:
+        """The number of untimed calls, and their assumed seconds."""
+        return self._granted - self.credit, self._granted_s - self.credit * self._sample_s
+
     def columns(self) -> dict[str, object]:
         """The figures under PostgreSQL's column names. There must be a timed call."""
-        total = self.seconds + self._granted_s - self.credit * self._sample_s
+        total = self.seconds + self.untimed()[1]
         variance = self.squares / self.timed - (self.seconds / self.timed) ** 2
         return {
             "calls": self.calls,
@@ -96,10 +110,17 @@ NO_USAGE: Final = Usage("", is_removed=True)
 
 
 class StatementStatistics:
-    """The entries of one node. `evictions` counts how often the least called tenth was removed."""
+    """The entries of one node.
+
+    Attributes:
+        evictions: how often the least called tenth was removed.
+        buckets, seconds: the number of statements in each bucket and their durations, without the untimed calls that
+            the entries have. Sessions add to them without a lock, and no reset affects them.
+    """
 
     def __init__(self) -> None:
         self.evictions = 0
+        self.buckets, self.seconds = [0] * (len(BOUNDS_S) + 1), 0.0
         self.reset_at = time()
         self._entries: dict[ShapeKey, Usage] = {}
         self._text_bytes = 0
@@ -108,6 +129,16 @@ class StatementStatistics:
     def entries(self) -> dict[ShapeKey, Usage]:
         """A copy of the entries."""
         return copy_of(self._entries)
+
+    def histogram(self) -> Histogram:
+        """The durations since the database was opened. No figure ever decreases."""
+        with self._lock:
+            buckets, seconds = self.buckets.copy(), self.seconds
+            for calls, assumed_s in map(Usage.untimed, self.entries().values()):
+                buckets[0] += calls
+                seconds += assumed_s
+        # The order of the additions changes when an entry is removed, and with it the last digits.
+        return Histogram(list(accumulate(buckets)), round(seconds, 6))
 
     def usage_of(self, role_id: int, database: str, query_id: int, query: str) -> Usage:
         """Find or add the entry of a normalized statement."""
@@ -130,6 +161,9 @@ class StatementStatistics:
                     self._text_bytes -= getsizeof(usage.query)
                     usage.is_removed = True
                     usage.set_credit(0)
+                    calls, assumed_s = usage.untimed()
+                    self.buckets[0] += calls
+                    self.seconds += assumed_s
 
     def reset(self) -> None:
         """Remove all entries."""

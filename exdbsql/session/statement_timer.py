@@ -3,6 +3,7 @@
 `Pipeline.run` counts the untimed calls itself; see :mod:`exdbsql.monitoring.statements`.
 """
 
+from bisect import bisect_left
 from datetime import UTC, datetime
 from math import inf
 from time import perf_counter, time
@@ -13,7 +14,7 @@ from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.common.result import Answer
 from exdbsql.monitoring.query_text import MAX_LENGTH, for_log, normalize
-from exdbsql.monitoring.statements import CREDIT, FAST_S, NO_USAGE, TIMED_FIRST, Usage
+from exdbsql.monitoring.statements import BOUNDS_S, CREDIT, FAST_S, NO_USAGE, TIMED_FIRST, Usage
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.monitoring.status_types import SlowStatement
 from exdbsql.schema.errors import ConflictError
@@ -57,7 +58,7 @@ class StatementTimer:
         self._pid, self._settings, self._block = pid, settings, block
         self._plans, self._consistency = plans, consistency
         self._block.start_times = SessionStartTimes(self._block, self)
-        self._statistics = statistics
+        self._statistics, self._statements = statistics, statistics.statements
         self._is_served = False
         self._log_s, self._slow_s = inf, SLOW_S
         self._utilities: dict[tuple[str, str], Usage] = {}
@@ -97,7 +98,10 @@ class StatementTimer:
                 usage.rows += answer[2] - 1
             return
         now = self.ended = perf_counter()
-        seconds = now - max(started, self.planned_at)
+        elapsed, statements = now - started, self._statements
+        statements.buckets[0 if elapsed <= FAST_S else bisect_left(BOUNDS_S, elapsed)] += 1
+        statements.seconds += elapsed
+        seconds = elapsed if self.planned_at <= started else now - self.planned_at
         rows = answer[2] if answer[3] is None else len(answer[1] or ())
         if usage.is_removed:
             usage = self._usage_of_plan(planned, sql)
@@ -112,8 +116,8 @@ class StatementTimer:
         block = self._block
         if block.transaction is not None and not 0 < block.started <= started:
             block.started = started
-        if now - started >= self._slow_s:
-            self._add_slow(sql, now - started)
+        if elapsed >= self._slow_s:
+            self._add_slow(sql, elapsed)
 
     def finish_many(self, planned: PlannedStatement, sql: str, calls: int, rows: int) -> None:
         """Record a batch as one call for each row of parameters."""
@@ -129,7 +133,7 @@ class StatementTimer:
         if sql.lstrip()[:7].lower() == "execute":  # the prepared statement has been recorded
             return answer
         self.started = started
-        self.end(sql)
+        self.end(sql, is_counted=kind not in _TRANSACTION_CONTROL)
         if kind not in _TRANSACTION_CONTROL:
             self._usage_of_text(sql).add(1, max(answer[2], 0), self.ended - started)
         return answer
@@ -147,8 +151,8 @@ class StatementTimer:
             locks.counters.rollbacks += 1
         self.end(sql)
 
-    def end(self, sql: str) -> float:
-        """Note the end of a statement, log it if it was slow, and return its duration."""
+    def end(self, sql: str, is_counted: bool = True) -> float:
+        """Note the end of a statement, count it in the histogram, log it if it was slow, and return its duration."""
         block, started = self._block, self.started
         if not started:
             return 0.0
@@ -156,6 +160,9 @@ class StatementTimer:
         if (block.is_explicit or block.transaction is not None) and not block.started:
             block.started = started
         seconds = self.ended - started
+        if is_counted:
+            self._statements.buckets[bisect_left(BOUNDS_S, seconds)] += 1
+            self._statements.seconds += seconds
         if seconds >= self._slow_s:
             self._add_slow(sql, seconds)
         return seconds
@@ -163,7 +170,7 @@ class StatementTimer:
     def end_stream(self, sql: str) -> None:
         """Like `end`, after the last batch of a result, unless the first batch has been logged already."""
         if self.started and self.ended - self.started < self._slow_s:
-            self.end(sql)
+            self.end(sql, is_counted=False)
         self.ended = perf_counter()
 
     def _usage_of_plan(self, planned: PlannedStatement, sql: str) -> Usage:
@@ -185,7 +192,7 @@ class StatementTimer:
         return usage
 
     def _look_up(self, query_id: int, query: str) -> Usage:
-        return self._statistics.statements.usage_of(self._role_id(), self._plans.path.database, query_id, query)
+        return self._statements.usage_of(self._role_id(), self._plans.path.database, query_id, query)
 
     def _role_id(self) -> int:
         role = self._plans.catalog.dictionary.access.roles.get(self._settings.current_user)
