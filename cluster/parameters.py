@@ -302,6 +302,8 @@ class ClusterParams:
     election_timeout_ms: int = 1000
     stall_timeout_ms: int = 3000
     fallback_secret: str | None = field(default=None, repr=False)
+    founding: str | None = None
+    provisional_id: bool = False
     tcp: TcpParameters = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -316,6 +318,9 @@ class ClusterParams:
         if self.fallback_secret is not None and self.secret is None:
             raise wrong("fallback_secret", "needs a secret")
         check_bool("secret_required", self.secret_required)
+        check_bool("provisional_id", self.provisional_id)
+        if self.founding not in (None, "all", "quorum"):
+            raise wrong("founding", f"{self.founding!r} is unknown", '"all" or "quorum"')
         if check_bool("confined", self.confined) and not (self.hub_only and self.secret is None):
             raise wrong("confined", "needs hub_only, and cannot be combined with a secret")
         if check_bool("hub_only", self.hub_only):

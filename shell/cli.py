@@ -6,15 +6,17 @@ and 2 if no node answered. Imports are deferred so that ``exdbsql --version`` do
 
 import codecs
 import io
+import os
 import shlex
 import sys
 from functools import partial
 from importlib.metadata import version
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
+from exdbsql.daemon.signals import exit_on_stop_signals
 from exdbsql.shell.render.settings import FORMATS
 from exdbsql.shell.subcommands.backup import backup, restore, salvage, verify
 from exdbsql.shell.subcommands.confine import confine
@@ -23,9 +25,13 @@ from exdbsql.shell.subcommands.exits import or_exit
 from exdbsql.shell.subcommands.history import history
 from exdbsql.shell.subcommands.importing import import_
 from exdbsql.shell.subcommands.init import init
+from exdbsql.shell.subcommands.join_options import join_options
 from exdbsql.shell.subcommands.paths import LocalPath
 from exdbsql.shell.subcommands.server_options import ConnectingCommand
 from exdbsql.shell.subcommands.status import status
+
+if TYPE_CHECKING:
+    from datetime import datetime
 
 
 @click.group(
@@ -43,6 +49,13 @@ def main() -> None:
 
 @main.command()
 @click.argument("folder", metavar="DIR", type=LocalPath(file_okay=False))
+@click.option(
+    "--create",
+    "names",
+    multiple=True,
+    metavar="NAME,...",
+    help="Write a new folder for serve --certs, with one certificate for these names; repeatable.",
+)
 @click.option("--add", metavar="HOST", help="Write the certificate and the other files of a new node.")
 @click.option("--host", metavar="HOST", help="Renew only this host's certificate.")
 @click.option(
@@ -53,20 +66,39 @@ def main() -> None:
     help="Replace the additional names or addresses; repeatable.",
 )
 @click.option("--days", default=365, show_default=True, type=click.IntRange(1, 3650), help="Period of validity.")
-def certs(folder: Path, add: str | None, host: str | None, alt_names: tuple[str, ...], days: int) -> None:
-    """Renew the node certificates in DIR, or issue one for a new node.
+def certs(
+    folder: Path, names: tuple[str, ...], add: str | None, host: str | None, alt_names: tuple[str, ...], days: int
+) -> None:
+    """Create or renew the node certificates in DIR, or issue one for a new node.
 
-    DIR is the folder that `exdbsql init --hosts` wrote.
+    DIR is a folder that --create or `exdbsql init --hosts` wrote. In the former, --add adds a name to the certificate.
     """
-    from exdbsql.daemon.deployment import add_host, renew
+    from exdbsql.daemon import certificate_folder
+    from exdbsql.daemon.deployment import add_host, is_deployment, renew
 
+    if names and (add or host or alt_names):
+        raise click.UsageError("--create cannot be combined with --add, --host or --alt-name")
+    if names:
+        for path in or_exit(lambda: certificate_folder.create(folder, names, days)):
+            click.echo(f"wrote {path}")
+        click.echo("Copy all files but ca.key to each node. Keep ca.key private: renewals need it.")
+        return
+    if (folder / "ca.key").exists() and (folder / "node.crt").exists() and not is_deployment(folder):
+        if host or alt_names:
+            raise click.UsageError(f"all nodes share the certificate in {folder}; give further names with --add")
+        _say_renewed(or_exit(lambda: certificate_folder.renew(folder, [add] if add else [], days)))
+        return
     if add is not None and host is not None:
         raise click.UsageError("--add and --host cannot be combined")
     if add is not None:
         click.echo(f"wrote {or_exit(lambda: add_host(folder, add, alt_names, days))}")
         click.echo("Copy the folder to its host, and run in it:  exdbsql serve -c node.toml")
         return
-    for path, expiry in or_exit(lambda: renew(folder, host, alt_names, days)).items():
+    _say_renewed(or_exit(lambda: renew(folder, host, alt_names, days)))
+
+
+def _say_renewed(expiries: "dict[Path, datetime | None]") -> None:
+    for path, expiry in expiries.items():
         click.echo(f"wrote {path}, valid until {expiry:%Y-%m-%d}" if expiry else f"wrote {path}")
         if path.suffix == ".sql":
             click.echo("Run that script on the hub, which does not know the site's new key.")
@@ -101,6 +133,7 @@ def add_node(folder: Path, host: str | None, alt_names: tuple[str, ...], run_her
         advice = f"The node joins the cluster when you start it:  exdbsql serve -c {shlex.quote(str(config))}"
     click.echo(f"wrote {written}")
     if run_here:
+        click.get_current_context().with_resource(exit_on_stop_signals())
         click.echo(f"To start this node again, run:  exdbsql serve -c {shlex.quote(str(config))}")
         _serve_node(config)
     else:
@@ -123,6 +156,7 @@ def demo() -> None:
 )
 @click.option("--schema", metavar="FILE", type=LocalPath(), help="SQL script for a new database.")
 @click.option("--archive", metavar="URL", help="Archive backups and commits to this folder or object store.")
+@join_options
 @click.option("-c", "--config", metavar="FILE", type=LocalPath(), help="A node's TOML file, instead of DIR.")
 @click.option("--until-eof", is_flag=True, help="Also stop when standard input closes, as a parent's pipe does.")
 def serve(
@@ -133,26 +167,41 @@ def serve(
     archive: str | None,
     config: Path | None,
     until_eof: bool,
+    **join: Any,
 ) -> None:
     """Run a server until Ctrl-C, SIGTERM or SIGHUP.
 
     DIR holds a durable database, and is created if it is missing. Its user and database are named exdb. Beyond
     loopback, the server requires a password in EXDBSQL_SQL_ADMIN_PASSWORD or EXDBSQL_SQL_ADMIN_PASSWORD_FILE.
 
+    With --join, the server is a node of a cluster. Beyond loopback it also requires TLS, and a secret in
+    EXDBSQL_CLUSTER_SECRET or EXDBSQL_CLUSTER_SECRET_FILE. The ports for SQL and HTTP are the cluster port minus and
+    plus 100. EXDBSQL_DATABASE_STATE_DIR can replace DIR.
+
     With -c, the server is the node that FILE describes.
     """
+    click.get_current_context().with_resource(exit_on_stop_signals())
+    if config is not None and any(join.values()):
+        raise click.UsageError("-c cannot be combined with --join, --advertise, --certs or --no-tls")
+    if config is None and folder is None and (named := os.environ.get("EXDBSQL_DATABASE_STATE_DIR")):
+        folder = Path(named)
     if config is not None and (folder, listen, port, schema) != (None, None, None, None):
         raise click.UsageError("-c cannot be combined with DIR, --listen, --port or --schema")
     if config is not None and archive is not None:
         raise click.UsageError("with -c, set url in the [archive] section, or EXDBSQL_ARCHIVE_URL")
     if config is None and folder is None:
         raise click.UsageError("give a directory (exdbsql serve ./data) or a configuration (exdbsql serve -c FILE)")
+    from exdbsql.daemon.join import JoinOptions
     from exdbsql.daemon.standalone import serve_folder
 
     if config is not None:
         _serve_node(config, until_eof=until_eof)
     elif folder is not None:
-        or_exit(lambda: serve_folder(folder, port, schema, listen=listen, archive=archive, until_eof=until_eof))
+        or_exit(
+            lambda: serve_folder(
+                folder, port, schema, listen=listen, archive=archive, join=JoinOptions(**join), until_eof=until_eof
+            )
+        )
 
 
 def _serve_node(config: Path, *, until_eof: bool = False) -> None:

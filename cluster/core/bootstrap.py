@@ -8,7 +8,8 @@ nodes in numbered rounds. The answers decide:
 2. If no node has a marker or state, all known nodes have had time to answer, and the nodes with this node's member list
    are a quorum of it, the ranked node with the lowest id among them founds a cluster. It proposes a cluster id. A node
    that agrees writes a marker and votes only in that cluster. With a quorum of agreements, the founder starts an
-   ordinary election. Two clusters from one list would require a node that voted in both.
+   ordinary election. Two clusters from one list would require a node that voted in both, or a quorum that has lost its
+   markers. With `founds_with_all`, a node proposes and agrees only if every listed node has answered that it is empty.
 3. If markers exist but no node has state, and all members of all possibly valid lists are present, no data is left to
    lose. One fixed node founds a successor: the first member of the list before any pending change. All nodes must have
    been stateless at the same moment. Two rounds prove this if the second starts after all answers to the first, and
@@ -17,6 +18,9 @@ nodes in numbered rounds. The answers decide:
 4. A node whose marker names the predecessor of another cluster moves to that cluster (lineage.py).
 5. Otherwise the node waits and reports for which nodes. A node that left a cluster takes no part in rule 2 while that
    cluster may exist, or while it holds that cluster's rows (`ReplicaConfig.founds_after` and `founds`).
+
+A node with a provisional ID gives up under rule 1 unless the cluster lists that ID with its address. Its host then asks
+the cluster for an ID.
 
 The marker records an agreement to found, so the node resumes after a crash. If a cluster never committed anything and
 its other voters have forgotten it, the remaining node forgets it too, and rule 3 applies.
@@ -41,6 +45,10 @@ STATELESS: Final = (WAITING, FOUNDED, ASKING)
 DISCOVERY_ROUNDS: Final = 3
 """Rounds (retry_ms each) that a node waits for those it has not heard of before it founds without them."""
 SPREAD: Final = 0x9E3779B97F4A7C15
+_FOUNDS_WITH_ALL: Final = (
+    '; with founding = "all", every listed node must answer that it is empty: start them all, or if one is lost for good,'
+    " restore a backup or take it out of every list"
+)
 
 
 class Fact(NamedTuple):
@@ -209,11 +217,19 @@ class Bootstrap:
         others = [f.hello for f in self.facts.values() if f.hello.cluster not in (0, c.cluster)]
         alive = [hello for hello in others if hello.phase in IN_CLUSTER]
         for hello in alive or [hello for hello in others if hello.phase == ASKING and self._may_follow(hello)]:
-            self._ask_in(hello)
-            return
+            if not c.config.has_provisional_id or c.config.left_marker or self._is_listed(hello):
+                self._ask_in(hello)
+                return
+            if hello.configuration.members:
+                c.events.append(Refused("duplicate", f"the cluster does not list {c.me.addr} as node {c.id}"))
+                return
         if self._may_found() and self._all_had_time():
             members = tuple(c.known[i] for i in sorted(c.own_list()))
             self._found(members, lineage.of_list(members), False)
+
+    def _is_listed(self, hello: Hello) -> bool:
+        listed = hello.configuration.member(self.core.id)
+        return listed is not None and listed.addr == self.core.me.addr
 
     def _may_follow(self, hello: Hello) -> bool:
         """Whether this node may follow an asking node: not if the cluster that it left may be a live successor."""
@@ -269,18 +285,33 @@ class Bootstrap:
     def _alike(self) -> set[int]:
         """This node, and those in no cluster that were started with the same list."""
         mine = self._own_ranks()
-        alike = {self.core.id}
-        for node_id, fact in self.facts.items():
-            hello = fact.hello
-            free = hello.phase == WAITING or (hello.phase == FOUNDED and lineage.is_first(hello.lineage))
-            if free and {m.node_id: m.rank for m in hello.members} == mine:
-                alike.add(node_id)
-        return alike
+        lists = {i: {m.node_id: m.rank for m in hello.members} for i, hello in self._empty().items()}
+        return {self.core.id, *(i for i, ranks in lists.items() if ranks == mine)}
+
+    def _empty(self) -> dict[int, Hello]:
+        """The answers of the nodes that are in no cluster, and keep no rows of a former one."""
+        return {
+            i: hello
+            for i, (hello, _) in self.facts.items()
+            if hello.members
+            and (hello.phase == WAITING or (hello.phase == FOUNDED and lineage.is_first(hello.lineage)))
+        }
+
+    def may_hold_data(self) -> list[int]:
+        """The listed nodes that have not answered that they are empty."""
+        return sorted(self.core.own_list() - self._empty().keys() - {self.core.id})
+
+    def holders(self) -> list[int]:
+        """The connected voters that have data, if this node has none."""
+        c = self.core
+        if c.phase not in STATELESS or c.rollback.is_asking:
+            return []
+        return sorted(i for i, (hello, _) in self.facts.items() if hello.phase == NORMAL and hello.member.rank)
 
     def _may_found(self) -> bool:
         """Rule 2 of this module, without the wait for answers."""
         c = self.core
-        if not self._is_free():
+        if not self._is_free() or (c.config.founds_with_all and self.may_hold_data()):
             return False
         own = Configuration(0, tuple(c.known[i] for i in sorted(c.own_list())))
         alike = self._alike()
@@ -288,8 +319,10 @@ class Bootstrap:
         return first == c.id and c.rule.is_quorum(own, alike)
 
     def _all_had_time(self) -> bool:
-        known = {i for i, member in self.core.known.items() if member.addr} - {self.core.id}
-        return self.round > DISCOVERY_ROUNDS or known <= self.facts.keys()
+        """With `founds_with_all`, the rounds are for members that joined later. They are in no list, but dial."""
+        c = self.core
+        known = {i for i, member in c.known.items() if member.addr} - {c.id}
+        return self.round > DISCOVERY_ROUNDS or (known <= self.facts.keys() and not c.config.founds_with_all)
 
     def _found_anew_if_nothing_left(self) -> None:
         """Rule 3 of this module."""
@@ -436,7 +469,7 @@ class Bootstrap:
         c.recovery.forget()
         self.founder = founder
         self._founded_ms = c.now
-        c.events.append(Founded(m.cluster, m.anew))
+        c.events.append(Founded(m.cluster, m.anew, () if m.anew else tuple(self.may_hold_data())))
         c.enter(FOUNDED)
         c.refresh()
 
@@ -461,6 +494,8 @@ class Bootstrap:
         c = self.core
         if m.anew:
             return c.phase == WAITING or (c.phase in (ASKING, FOUNDED) and c.cluster in m.lineage)
+        if c.config.founds_with_all and self.may_hold_data():
+            return False
         same_list = {x.node_id: x.rank for x in m.members} == self._own_ranks()
         free = c.phase == FOUNDED and lineage.is_first(c.lineage) and self._gave_up() and not self._is_bound()
         return self._is_free() and same_list and (c.phase == WAITING or free)
@@ -500,7 +535,8 @@ class Bootstrap:
             missing = sorted(asked - {c.id} - self.facts.keys())
             if not self._is_free():
                 return f"the cluster that it left; not heard of: {_names(missing)}"
-            return f"a cluster to join or to found; not heard of: {_names(missing)}{self._differing_lists()}"
+            advice = _FOUNDS_WITH_ALL if c.config.founds_with_all and self.may_hold_data() else ""
+            return f"a cluster to join or to found; not heard of: {_names(missing)}{self._differing_lists()}{advice}"
         if c.phase == FOUNDED:
             founder = "" if self.founder is None else f" with node {self.founder}"
             return f"an election in the cluster that it founds{founder}"
@@ -514,7 +550,15 @@ class Bootstrap:
         holds = "its data directory is an older copy" if c.rollback.is_asking else "holds nothing"
         return (
             f"members of cluster {c.cluster:016x} that hold its state and have at least half of all ranks{or_all}; this"
-            f" node was one, and {holds}; not heard of: {_names(silent)}{elsewhere}"
+            f" node was one, and {holds}; not heard of: {_names(silent)}{elsewhere}{self._recovery_advice()}"
+        )
+
+    def _recovery_advice(self) -> str:
+        if not (holders := self.holders()):
+            return ""
+        return (
+            "; if no other member can return with its data, run ALTER CLUSTER FORCE RECOVERY on "
+            f"{'one of ' if holders[1:] else ''}{_names(holders)}"
         )
 
     def _differing_lists(self) -> str:

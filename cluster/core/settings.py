@@ -51,6 +51,8 @@ class ReplicaConfig:
         quorum_callback: replaces the rank rule; gets the ids of the other nodes in question.
         founds: takes part in founding a cluster where it finds none. False: it comes back to the one that it left, and
             waits for that.
+        founds_with_all: a first bootstrap needs the answer of every node in `members` that it is empty.
+        has_provisional_id: `node_id` holds only for a first bootstrap, or in a cluster that lists it with `addr`.
     """
 
     node_id: int
@@ -86,6 +88,8 @@ class ReplicaConfig:
     debug: bool = False
     quorum_callback: QuorumCallback | None = None
     founds: bool = True
+    founds_with_all: bool = False
+    has_provisional_id: bool = False
     left_marker: Marker | None = None
 
     @property

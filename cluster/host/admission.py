@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Final
 
 from exdbsql.cluster.core.budget import Budget
+from exdbsql.cluster.core.phases import ASKING
 from exdbsql.cluster.features import CONFINED_SITES, LOWEST_LEVEL, SUPPORTED_LEVEL, MemberLevels
 from exdbsql.cluster.host.hosted_machine import HostedMachine
 from exdbsql.cluster.replica.replica import Replica
@@ -54,12 +55,14 @@ class PeerAdmission:
     def own_hello(self, channel: str) -> Hello:
         """Return this node's hello."""
         config, core = self._replica.config, self._replica.core
+        # An empty node that has only heard of a cluster follows a forced recovery, so no peer may refuse it for that.
+        is_unbound = core.phase == ASKING and not (core.has_marker or config.left_marker or config.saved)
         return Hello(
             node_id=config.node_id,
             incarnation=config.incarnation,
             addr=config.addr,
             rank=config.rank,
-            cluster_id=core.cluster,
+            cluster_id=0 if is_unbound else core.cluster,
             running=self._is_running,
             channel=channel,
             modes=(("disk", config.durable),),

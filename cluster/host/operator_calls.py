@@ -72,6 +72,10 @@ class OperatorCalls:
         members = runtime.replica.core.configuration.members or runtime.replica.config.members
         if node_id == runtime.node_id or any(one.rank for one in members if one.node_id == node_id):
             raise ClusterError(f"cannot admit site {node_id}: it is a voter or this node")
+        assigned = runtime.replica.applier.agreements.node_ids.assigned.copy()
+        is_known = runtime.admission_of(node_id) is not None or any(one.node_id == node_id for one in members)
+        if not is_known and (addr := next((addr for addr, one in assigned.items() if one == node_id), None)):
+            raise ClusterError(f"cannot admit site {node_id}: that ID is assigned to the node at {addr}")
         if not runtime.replica.config.durable or runtime.params.quorumCallback is not None:
             raise ClusterError(f"cannot admit site {node_id}: the cluster must be durable, and have no quorumCallback")
         if (tls := runtime.params.tcp.ssl_params) is None or not verifies_peers(tls):

@@ -28,6 +28,7 @@ from exdbsql.cluster.host.departure import Departure
 from exdbsql.cluster.host.exchange_worker import ExchangeWorker
 from exdbsql.cluster.host.first_level import FirstLevel
 from exdbsql.cluster.host.hosted_machine import HostedMachine
+from exdbsql.cluster.host.id_requests import IdRequests
 from exdbsql.cluster.host.leader_transfer import ContentionTransfer, ReachabilityTransfer
 from exdbsql.cluster.host.lock_host import NodeLockHost
 from exdbsql.cluster.host.member_progress import MemberProgress
@@ -36,6 +37,7 @@ from exdbsql.cluster.host.placement import Placement
 from exdbsql.cluster.host.proposal_timeout import ProposalTimeout
 from exdbsql.cluster.host.proposals import CLOSE, Proposals
 from exdbsql.cluster.host.ready_loop import TICK_S, ReadyLoop
+from exdbsql.cluster.host.wait_log import WaitLog
 from exdbsql.cluster.host.work_watch import WorkWatch
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.locks.weak import WeakLocks
@@ -44,6 +46,7 @@ from exdbsql.cluster.replica.disk import DiskWriter, LogDisk
 from exdbsql.cluster.replica.file_spool import FileSpool
 from exdbsql.cluster.replica.gate import FRAMES_TO_SITES
 from exdbsql.cluster.replica.membership_file import MembershipFile
+from exdbsql.cluster.replica.node_ids import IdRequest
 from exdbsql.cluster.replica.replica import Replica, ReplicaConfig
 from exdbsql.cluster.replica.reports import why_no_leader
 from exdbsql.cluster.replica.status import ReplicaStatus
@@ -206,6 +209,8 @@ class Runtime:
         self.admission = PeerAdmission(self.replica, machine, schema_text, self.levels, self.finish, on_change)
         self.progress = MemberProgress(self.node_id, self.send_control)
         self._first_level = FirstLevel(self.replica, self.levels, self.ask)
+        self._id_requests = IdRequests(self.replica, self.ask)
+        self._wait_log = WaitLog(f"node {self.node_id}") if params.founding == "all" else None
         self.departure = Departure(self)
         self.locks = NodeLockHost(self.ready_loop, weak_locks, machine.sequences)
         self.ready_loop.flush_locks = self.locks.service.flush
@@ -243,6 +248,8 @@ class Runtime:
             lazy=True,
             hub_only=self.params.hub_only,
             confined=self.params.confined,
+            founds_with_all=self.params.founding == "all",
+            has_provisional_id=self.params.provisional_id and marker is None,
             debug=debug,
             quorum_callback=None if callback is None else partial(callbacks.decide, callback),
         )
@@ -430,6 +437,8 @@ class Runtime:
             self.proposal_timeout.look(self.status.leader, loop.time(), self._why_no_leader)
             self.reachability_transfer.look(loop.time())
             self.placement.look(loop.time())
+            if self._wait_log is not None:
+                self._wait_log.look("" if self.status.has_quorum else self.status.waiting_for, loop.time())
         elif self.locks.awaits_incarnation:
             self.locks.follow()
         self.contention_transfer.look(loop.time())
@@ -542,6 +551,12 @@ class Runtime:
                     self._notify(0, member)
                 elif self._there.pop(member.node_id, None) is not None:
                     self._notify(1, member)
+            case core_ready.Founded(absent=absent) if absent and self.params.founding is None:
+                log.warning(
+                    "node %d founds an empty cluster without the nodes %s. If one of them has data, it will be refused. "
+                    'Set founding = "all" to wait for every listed node',
+                    *(self.node_id, list(absent)),
+                )
             case core_ready.QuorumChanged(has_quorum):
                 self.proposal_timeout.quorum_changed(has_quorum)
             case core_ready.Refused(reason, text):
@@ -687,6 +702,10 @@ class Runtime:
     def definitions(self) -> bytes | None:
         """The encoded definitions for a discovery, or None if they may be outdated."""
         return self._machine.definitions() if self.status.ready else None
+
+    def node_id_for(self, request: IdRequest) -> int | str:
+        """The ID of a node that starts without one, or the reason why there is none yet."""
+        return self._id_requests.answer(request)
 
     # ---- what the exchange coordinator, and waiting for all nodes, need ----
 

@@ -13,6 +13,7 @@ Only log entries change this state, so it is identical on all nodes (R2).
 - Feature level: the highest activated level applies (cluster/features.py).
 - Preferred leaders: the last list applies (cluster/host/placement.py). It needs level 5. A node stays listed when it
   leaves, because it may return.
+- Node IDs: see :mod:`.node_ids`.
 """
 
 from collections import defaultdict, deque
@@ -25,6 +26,7 @@ from exdbsql.cluster.core.entries import COMMAND, CONFIG, ENTRY_KINDS, FENCE, ME
 from exdbsql.cluster.core.message_codec import configuration_from_wire
 from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.replica.lock_epochs import EPOCH, Epoch
+from exdbsql.cluster.replica.node_ids import ASSIGN, IdRequest, NodeIds
 from exdbsql.schema.errors import ProtocolError
 
 KEPT_VERDICTS: Final = 10_000
@@ -50,6 +52,17 @@ def exit_of(number: int) -> bytes:
 def preference_of(node_ids: Sequence[int]) -> bytes:
     """The entry data that replaces the preferred leaders."""
     return bytes(msgpack.packb([PREFER, *node_ids]))
+
+
+def assignment_of(request: IdRequest) -> bytes:
+    """The entry data that assigns a node ID."""
+    return bytes(msgpack.packb([ASSIGN, *request]))
+
+
+def id_request_in(data: bytes) -> IdRequest | None:
+    """The request of a MEETING that assigns a node ID, or None."""
+    value = msgpack.unpackb(data)
+    return IdRequest.read(value[1:]) if isinstance(value, list) and value[:1] == [ASSIGN] else None
 
 
 def activation_of(level: int) -> bytes:
@@ -83,7 +96,7 @@ def is_sound(kind: int, data: bytes) -> bool:
     if kind == MEETING and isinstance(value, list):
         is_exit = [type(v) for v in value] == [str, int] and value[0] == BARRIER_EXIT and value[1] > 0
         is_preference = value[:1] == [PREFER] and all(type(v) is int for v in value[1:])
-        return bool(is_exit or is_preference or data in _ACTIVATIONS)
+        return bool(is_exit or is_preference or id_request_in(data) or data in _ACTIVATIONS)
     if kind == MEETING:
         return value in (BARRIER, STOP, STOP_DONE)
     if kind == FENCE:
@@ -109,7 +122,7 @@ def check_entries(entries: tuple[Entry, ...]) -> None:
 
 
 class Agreements:
-    """Barriers, stop requests, verdicts, lock epochs, the feature level and the preferred leaders, as of the applied index."""
+    """Barriers, stop requests, verdicts, lock epochs, cluster settings and node IDs, as of the applied index."""
 
     def __init__(self) -> None:
         self.inside: dict[tuple[int, int], list[int]] = {}
@@ -124,6 +137,7 @@ class Agreements:
         """Node -> its first lock epoch that has not ended."""
         self.feature_level = 0
         self.preferred_leaders: tuple[int, ...] = ()
+        self.node_ids = NodeIds()
 
     def configure(self, entry: Entry) -> bool:
         """Apply a MEETING entry if it sets the preferred leaders or a feature level, and return whether it does."""
@@ -214,6 +228,7 @@ class Agreements:
             [[name, self.verdicts[name], *site] for site, names in sorted(self._decided.items()) for name in names],
             *([node_id, *epoch] for node_id, epoch in sorted(self.first_epochs.items())),
             *([[PREFER, *self.preferred_leaders]] if self.preferred_leaders else []),
+            *([[ASSIGN, *self.node_ids.assigned.items()]] if self.node_ids.assigned else []),
         ]
 
     @classmethod
@@ -229,6 +244,8 @@ class Agreements:
         made.stopped = dict(wire[2])
         for verdict in wire[3]:
             made._record(*verdict)
+        if wire[-1][:1] == [ASSIGN]:
+            made.node_ids, wire = NodeIds(wire[-1][1:]), wire[:-1]
         if wire[-1][:1] == [PREFER]:
             made.preferred_leaders, wire = tuple(wire[-1][1:]), wire[:-1]
         made.first_epochs = {node_id: (term, serial) for node_id, term, serial in wire[4:]}

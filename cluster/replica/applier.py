@@ -11,6 +11,7 @@ from typing import Final
 
 import msgpack
 
+from exdbsql.cluster.core.configuration import EMPTY, Configuration, Member
 from exdbsql.cluster.core.entries import COMMAND, CONFIG, FENCE, MEETING, RECOVERY, REVOKE, VERDICT, Entry
 from exdbsql.cluster.core.raft import Core
 from exdbsql.cluster.core.ready import OutcomeMark, VerdictReached
@@ -18,7 +19,7 @@ from exdbsql.cluster.core.repair import DamagedStateError
 from exdbsql.cluster.core.settings import ReplicaConfig
 from exdbsql.cluster.core.spool import Spool
 from exdbsql.cluster.features import OUTCOME_HASHES
-from exdbsql.cluster.replica.agreements import Agreements, left_by
+from exdbsql.cluster.replica.agreements import Agreements, id_request_in, left_by
 from exdbsql.cluster.replica.deduplication import Deduplicator
 from exdbsql.cluster.replica.lock_epochs import EPOCH, NO_EPOCH, locks_lost, split_epoch
 from exdbsql.cluster.replica.outbox import Outbox
@@ -170,6 +171,9 @@ class Applier:
             self._settle(entry.node_id, entry.incarnation, entry.number, commit)
         elif number:
             self._exit(entry, number, bool(entered))
+        elif entry.kind == MEETING and (request := id_request_in(entry.data)):
+            self.agreements.node_ids.assign(request, *self.id_holders(index))
+            self._settle(entry.node_id, entry.incarnation, entry.number, None)
         elif entry.kind == MEETING and not self.agreements.configure(entry):
             self._let_out(self.agreements.enter(entry, self._trusted_at(index)))
             if self.stop_index is None and self._is_stopped():
@@ -186,9 +190,17 @@ class Applier:
         self._settle(entry.node_id, entry.incarnation, number, None)
         self._settle(entry.node_id, entry.incarnation, entry.number, met)
 
+    def _configuration_at(self, index: int) -> Configuration:
+        return next((one for one in reversed(self.core.configurations) if one.log_index <= index), EMPTY)
+
     def _members_at(self, index: int) -> frozenset[int]:
-        configurations = [c for c in self.core.configurations if c.log_index <= index]
-        return configurations[-1].ids() if configurations else frozenset()
+        return self._configuration_at(index).ids()
+
+    def id_holders(self, index: int) -> tuple[tuple[Member, ...], frozenset[int]]:
+        """The members and the IDs of confined sites at the applied position `index`."""
+        configuration = self._configuration_at(index)
+        members = {member.node_id: member for member in (*(configuration.outgoing or ()), *configuration.members)}
+        return tuple(members.values()), frozenset(self.core.config.confinement.admissions())
 
     def _trusted_at(self, index: int) -> frozenset[int]:
         return self._members_at(index).difference(self.core.config.confinement.admissions())

@@ -42,6 +42,7 @@ from exdbsql.cluster.core.phases import IN_CLUSTER, LEADER
 from exdbsql.cluster.core.raft import Core
 from exdbsql.cluster.replica.agreements import is_sound
 from exdbsql.cluster.replica.lock_epochs import split_epoch
+from exdbsql.cluster.replica.node_ids import MAX_ADDRESS
 from exdbsql.cluster.transport import frames
 
 BYTES_PER_S: Final = 32 << 20
@@ -59,7 +60,6 @@ ABORT_MS: Final = 10_000
 MAX_UNSETTLED: Final = 1024
 MAX_PROPOSAL_BYTES: Final = 64 << 10
 MAX_NAME: Final = 64
-MAX_ADDRESS: Final = 300
 
 FRAMES_TO_SITES: Final = frozenset({frames.PROGRESS, frames.ASK_APPLIED, frames.APPLIED})
 """What a site gets apart from consensus messages and exchanges."""

@@ -30,6 +30,7 @@ from exdbsql.cluster.replica.agreements import (
     STOP,
     STOP_DONE,
     activation_of,
+    assignment_of,
     check_entries,
     exit_of,
     is_sound,
@@ -41,6 +42,7 @@ from exdbsql.cluster.replica.fencing import OwnIncarnation
 from exdbsql.cluster.replica.gate import Gate
 from exdbsql.cluster.replica.lock_epochs import EPOCH, NO_EPOCH, Epoch
 from exdbsql.cluster.replica.long_log import replay_spooled
+from exdbsql.cluster.replica.node_ids import IdRequest
 from exdbsql.cluster.replica.outbox import Outbox, batches
 from exdbsql.cluster.replica.status import QuorumCount, ReplicaStatus, count_of, status_of
 from exdbsql.cluster.state_machine import Origin, StateMachine
@@ -300,6 +302,10 @@ class Replica:
         """Replace the preferred leaders, which needs feature level 5. Outcome None."""
         return self._submit(MEETING, preference_of(node_ids))
 
+    def submit_id_request(self, request: IdRequest) -> int:
+        """Assign a node ID to an address, which needs feature level 5. Outcome None."""
+        return self._submit(MEETING, assignment_of(request))
+
     def submit_read_mark(self) -> int:
         """Outcome None once this node has applied everything that was committed at this call. It costs an entry."""
         return self._submit(READ_MARK, b"")
@@ -437,6 +443,10 @@ class Replica:
         if self.config.hub_only:
             raise ClusterError(
                 "no node could join this one, because it is hub_only", hint="Restart it without hub_only."
+            )
+        if self.config.founds_with_all and (holders := self.core.bootstrap.holders()):
+            raise ClusterError(
+                f"this node is empty, and node {holders[0]} has data", hint=f"Force the recovery of node {holders[0]}."
             )
         self.has_ready = True
         return self.core.fork()

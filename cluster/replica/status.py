@@ -146,7 +146,8 @@ def _waiting_for(core: Core, caught_up: bool, may_propose: bool, count: QuorumCo
     if core.phase in (WAITING, FOUNDED, ASKING):
         return core.bootstrap.waiting_text()
     if not count.has_quorum:
-        return f"a quorum: {count.text}"
+        advice = "; if no other member can return with its data, run ALTER CLUSTER FORCE RECOVERY on this node"
+        return f"a quorum: {count.text}{advice if count.without_memory and core.phase == NORMAL else ''}"
     if core.leader is None:
         return "the end of an election"
     if (incoming := core.following.incoming) is not None and incoming.size >= _REPORTED_BYTES:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.parameters import SslParameters, check_int, check_secret, check_socket_path, split_address
+from exdbsql.cluster.replica.node_ids import IdRequest
 from exdbsql.cluster.transport.frames import DISCOVER, MEMBERS, REFUSED
 from exdbsql.cluster.transport.handshake import read_refusal
 from exdbsql.cluster.transport.secret import ANY_NODE, DiallerProof
@@ -24,12 +25,14 @@ class Discovery:
     """An answer: who gave it, the cluster's id (0: the node is in none yet), and the members, in order of id.
 
     `definitions` are sent on request by a ready node, and only to a caller with the cluster secret if one is required.
+    `assigned` answers a request for an ID: it is the ID, or the reason why there is none yet.
     """
 
     node_id: int
     cluster: int
     members: tuple[NodeInfo, ...]
     definitions: bytes | None = None
+    assigned: int | str | None = None
 
 
 def discover(
@@ -52,6 +55,7 @@ def ask_who_is_there(
     secret: str | None = None,
     *,
     with_definitions: bool = False,
+    id_request: IdRequest | None = None,
 ) -> Discovery:
     """Like :func:`discover`, with the id of the node that answered, and its cluster's."""
     check_int("timeout", timeout_ms, 1, 3_600_000)
@@ -61,7 +65,8 @@ def ask_who_is_there(
         with _connected(addr, timeout_ms / 1000, ssl_params) as sock:
             if secret is not None:
                 _prove(sock, secret, deadline, addr)
-            sock.sendall(encode_frame([DISCOVER, True] if with_definitions else [DISCOVER]))
+            question = list(id_request) if id_request else with_definitions
+            sock.sendall(encode_frame([DISCOVER, question] if question else [DISCOVER]))
             return _read_members(_first_frame(sock, deadline, addr))
     except OSError as error:
         raise ClusterError(
@@ -133,6 +138,7 @@ def _read_members(frame: Frame) -> Discovery:
     try:
         kind, node_id, cluster, entries, *rest = frame
         definitions = rest.pop() if rest and type(rest[-1]) is bytes else None
+        assigned = rest.pop() if rest and type(rest[-1]) in (int, str) else None
         if kind != MEMBERS or type(node_id) is not int or type(cluster) is not int or rest:
             raise ValueError("unexpected reply to the discovery request")
         members = []
@@ -142,4 +148,5 @@ def _read_members(frame: Frame) -> Discovery:
             members.append(NodeInfo(member_id, where, rank))
     except (ValueError, TypeError) as error:
         raise ProtocolError(f"a list of members is malformed: {error}") from None
-    return Discovery(node_id, cluster, tuple(sorted(members, key=lambda member: member.node_id)), definitions)
+    members.sort(key=lambda member: member.node_id)
+    return Discovery(node_id, cluster, tuple(members), definitions, assigned)

@@ -28,8 +28,9 @@ The content after the kind is:
 - PROGRESS: the sender's version, commit index and applied position.
 - EXCHANGE: see cluster/exchange/frames.py.
 - PEER_CALL, PEER_REPLY: see cluster/host/peer_calls.py.
-- DISCOVER: nothing. It is sent instead of HELLO.
-- MEMBERS: the reply to DISCOVER: node id, cluster id and a list of (node id, address, rank).
+- DISCOVER: nothing, True for the definitions, or a request for a node ID. It is sent instead of HELLO.
+- MEMBERS: the reply to DISCOVER: node id, cluster id and a list of (node id, address, rank). The definitions, the
+  requested ID or the reason for its absence can follow. A node below level 5 answers any request with the definitions.
 """
 
 from typing import Final

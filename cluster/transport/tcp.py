@@ -31,6 +31,7 @@ from typing import Any, Final, Protocol
 
 from exdbsql.cluster.core.budget import Budget
 from exdbsql.cluster.parameters import TcpParameters
+from exdbsql.cluster.replica.node_ids import IdRequest
 from exdbsql.cluster.threads import event_loop
 from exdbsql.cluster.threads.strand import Strand
 from exdbsql.cluster.transport.failure_detector import FailureDetector
@@ -89,6 +90,8 @@ MAX_DOUBLINGS: Final = 5
 RARE_DIAL_S: Final = 10.0
 """The pause between attempts to reach a node that may be a site. Any node dials the voters itself."""
 
+_NEEDS_SECRET: Final = "a request for a node ID needs the cluster secret"
+
 POLL_S: Final = 0.02
 """How often an open question about a taken node id is looked at, in s."""
 
@@ -135,6 +138,9 @@ class TransportOwner(Protocol):
 
     def definitions(self) -> bytes | None:
         """The cluster's encoded definitions, or None if this node is not ready."""
+
+    def node_id_for(self, request: IdRequest) -> int | str:
+        """The ID of a node that starts without one, or the reason why there is none yet."""
 
 
 class TcpTransport:
@@ -527,15 +533,19 @@ class TcpTransport:
         elif not self._is_authorized(link, frame[0]):
             self._refuse_secret(link, "requires the cluster secret")
         elif frame[0] == DISCOVER:
-            self._answer_discovery(link, wants_definitions=len(frame) > 1)
+            self._answer_discovery(link, frame[1:])
         else:
             self._greeted(link, frame)
 
-    def _answer_discovery(self, link: Link, *, wants_definitions: bool) -> None:
+    def _answer_discovery(self, link: Link, question: Frame) -> None:
         is_trusted = not self._requires_secret or (link.proof is not None and link.proof.is_complete)
-        definitions = self._owner.definitions() if wants_definitions and (is_trusted or link.site) else None
+        answer: bytes | int | str | None = None
+        if question and (request := IdRequest.read(question[0])):
+            answer = self._owner.node_id_for(request) if is_trusted and link.site is None else _NEEDS_SECRET
+        elif question and (is_trusted or link.site):
+            answer = self._owner.definitions()
         members = self._owner.members_frame()
-        link.send_last(members if definitions is None else [*members, definitions])
+        link.send_last(members if answer is None else [*members, answer])
 
     def link_closed(self, link: Link) -> None:
         """A connection is gone."""

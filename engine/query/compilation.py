@@ -16,6 +16,7 @@ from exdbsql.engine.query.batches import compile_batch
 from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.queries.locking_clauses import locked_tables
+from exdbsql.engine.query.binder.system.system_relations import reads_definitions
 from exdbsql.engine.query.codegen.change_steps import assigned_columns, has_before_triggers
 from exdbsql.engine.query.codegen.disk_reads import scanned_stores
 from exdbsql.engine.query.codegen.function import compile_on_demand, compile_statement, compile_stream
@@ -133,6 +134,7 @@ def compile_source(source: Source, catalog: Catalog, states: NameStates, planner
         calls_routines=bool(routines) or uses_system_tables or bound.has_triggers,
         volatile_functions=Lazy(lambda: volatile_functions(evaluated_parts(bound))),
         footprint=partial(footprint, bound, tuple(context.tables)),
+        reads_definitions=partial(reads_definitions, bound),
         calls_volatile=calls_volatile,
         procedure=context.procedure,
         tables=tuple(table.name for table in with_partitions(database.dictionary, context.tables.values())),

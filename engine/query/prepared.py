@@ -106,6 +106,7 @@ class PreparedStatement:
         is_restartable: whether it is a query that never blocks, and can be abandoned and run again.
         volatile_functions: the names of the functions that may act, or read the clock or a sequence.
         footprint: finds the tables that can affect it (:mod:`.footprint`), for a dictionary under which it is valid.
+        reads_definitions: finds whether it scans a system catalog.
         calls_routines: whether it calls a routine of the dictionary.
         calls_volatile: whether one of these is volatile. It then `writes`, although `written_table` may be None.
         procedure: for CALL, the procedure. The statement returns one row with the values of its inputs.
@@ -150,6 +151,7 @@ class PreparedStatement:
     is_short: Lazy[bool] = field(repr=False, default_factory=Lazy)
     volatile_functions: Lazy[frozenset[str]] = field(repr=False, default_factory=Lazy)
     footprint: Callable[[Dictionary], frozenset[int] | None] = field(repr=False, default=lambda dictionary: None)
+    reads_definitions: Callable[[], bool] = field(repr=False, default=lambda: False)
     size_bytes: int = 0
     calls_routines: bool = False
     calls_volatile: bool = False

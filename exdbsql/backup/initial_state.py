@@ -13,7 +13,7 @@ from exdbsql.backup.file_format import REPLICATED, BackupFile
 from exdbsql.cluster.core.configuration import Configuration, Member
 from exdbsql.cluster.core.message_codec import configuration_to_wire
 from exdbsql.cluster.core.phases import NOBODY
-from exdbsql.cluster.core.ready import Saved, SnapshotData
+from exdbsql.cluster.core.ready import Marker, Saved, SnapshotData
 from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.parameters import ClusterParams
 from exdbsql.cluster.replica.agreements import Agreements
@@ -70,6 +70,11 @@ def saved_state(backup: BackupFile, params: ClusterParams, cluster_id: int) -> S
     """The replicated state for an in-memory node. The backup must stay open until the node has read it."""
     snapshot = SnapshotData(_INDEX, _TERM, _configuration(params), _snapshot(backup))
     return Saved(_TERM, NOBODY, 0, snapshot, (), _INDEX, cluster_id)
+
+
+def marker_of(params: ClusterParams, cluster_id: int) -> Marker:
+    """The content of the node's membership file."""
+    return Marker(cluster_id, _configuration(params).members, _INDEX, _TERM)
 
 
 def _configuration(params: ClusterParams) -> Configuration:

@@ -12,7 +12,7 @@ from exdbsql.backup.file_format import BackupFile, open_backup
 from exdbsql.backup.files import file_errors
 from exdbsql.backup.in_memory import stage, staged_folder
 from exdbsql.backup.information import BackupInfo, Place, Progress
-from exdbsql.backup.initial_state import node_checkpoint, standalone_checkpoint
+from exdbsql.backup.initial_state import marker_of, node_checkpoint, standalone_checkpoint
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.engine.log.wal import FORMAT, NODE_FORMAT, RESTORING, WriteAheadLog, refuse_unfinished_restore
@@ -28,12 +28,16 @@ log = logging.getLogger("exdbsql.backup")
 
 @dataclass(frozen=True, slots=True)
 class Destination:
-    """A database to create, described by the arguments with which it will be opened."""
+    """A database to create, described by the arguments with which it will be opened.
+
+    With `is_first_node`, it owns the whole `state_dir`, and also gets the membership file, which tells it its ID.
+    """
 
     state_dir: Path
     schema: Dictionary | None = None
     params: ClusterParams | None = None
     is_disk: bool = True
+    is_first_node: bool = False
 
     @property
     def folder(self) -> Path:
@@ -84,7 +88,7 @@ def warn_of_unused_data(state_dir: Path, params: ClusterParams, *, is_disk: bool
 def check_destination(destination: Destination, token: str, node: int | None) -> None:
     """Raise the errors that do not depend on the backup."""
     params = destination.params
-    _require_empty(destination.folder)
+    _require_empty(destination.state_dir if destination.is_first_node else destination.folder)
     if params is None:
         return
     if not isinstance(token, str) or not token:
@@ -162,6 +166,8 @@ def _write(backup: BackupFile, destination: Destination, token: str, node: int) 
     else:
         schema = canonical(destination.schema or new_dictionary())
         _write_checkpoint(folder, NODE_FORMAT, node_checkpoint(backup, params, schema, cluster_id))
+        if destination.is_first_node:
+            MembershipFile(destination.state_dir, params.nodeId).write(marker_of(params, cluster_id))
 
 
 def _cluster_id(backup: BackupFile, params: ClusterParams, token: str) -> int:

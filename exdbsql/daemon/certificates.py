@@ -37,6 +37,15 @@ def expiry_of(certificate: str) -> datetime:
     return x509.load_pem_x509_certificate(certificate.encode()).not_valid_after_utc
 
 
+def names_of(certificate: str) -> list[str]:
+    """The host names and IP addresses of a certificate. Raises ValueError."""
+    extensions = x509.load_pem_x509_certificate(certificate.encode()).extensions
+    names = (name for one in extensions if isinstance(one.value, x509.SubjectAlternativeName) for name in one.value)
+    if found := [str(name.value) for name in names if isinstance(name, x509.DNSName | x509.IPAddress)]:
+        return found
+    raise ValueError("the certificate names no host")
+
+
 @dataclass(frozen=True, slots=True, repr=False)
 class Authority:
     """The certificate and the private key of an authority."""

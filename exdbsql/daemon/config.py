@@ -317,6 +317,7 @@ class ClusterSection(_Section):
     confined: bool = False
     election_timeout_ms: int = 1000
     stall_timeout_ms: int = 3000
+    founding: Literal["all", "quorum"] | None = None
 
     @model_validator(mode="after")
     def _own_entry(self) -> "ClusterSection":

@@ -7,9 +7,7 @@ A configuration lists only the voters and the node itself. The hub therefore sta
 joins at its first start, whether it was written with the hub or later.
 """
 
-import ipaddress
 import json
-import re
 import secrets
 from collections.abc import Mapping, Sequence
 from datetime import datetime
@@ -23,6 +21,7 @@ from exdbsql.cluster.parameters import MIN_SECRET_LENGTH
 from exdbsql.common.address import Address
 from exdbsql.daemon.certificates import Authority, expiry_of, new_key
 from exdbsql.daemon.generated_files import create_files, invalid, replace_file
+from exdbsql.daemon.host_names import HOST_NAME, checked_host
 from exdbsql.daemon.initialize import InitPlan
 from exdbsql.daemon.new_node import with_settings_of
 from exdbsql.daemon.ports import LOOPBACK
@@ -35,8 +34,6 @@ MANIFEST: Final = "deployment.json"
 _SCHEDULES: Final = "site-schedules.toml"
 _PUBLIC: Final = ("schema.sql", "ca.crt")
 _SHARED: Final = (*_PUBLIC, "cluster.secret", "admin.password")
-_LABEL: Final = r"[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9_])?"
-_HOST_NAME: Final = re.compile(rf"(?:{_LABEL}\.)*(?!\d+$){_LABEL}")
 
 _SCHEMA: Final = "-- The start-up schema. It must be the same on all nodes. It can stay empty: DDL is replicated.\n"
 
@@ -63,7 +60,7 @@ require_ssl = true
 nodeId = {node_id}  # this node's index in the list
 listen = "{cluster_listen}"  # the bind address; peers dial the address in the list
 {secret}
-{hub_only}nodes = [
+{founding}{hub_only}nodes = [
 {members}
 ]
 
@@ -76,6 +73,7 @@ check_hostname = true
 
 SECRET_LINE: Final = 'secret_file = "cluster.secret"'
 CONFINED_LINE: Final = "confined = true  # this site has no cluster secret; the hub knows its key"
+_FOUNDING: Final = 'founding = "{}"  # which of the listed nodes must answer that they are empty, for a first start\n'
 _HUB_ONLY: Final = "hub_only = true  # this site dials the voters, and needs no link to other sites\n"
 
 _HTTP: Final = """
@@ -105,6 +103,7 @@ class Manifest(BaseModel):
     is_local: bool = False
     is_confined: bool = False
     confining_step: int = 0
+    founding: str | None = None
 
     def confines(self, host: str) -> bool:
         return self.is_confined and host in self.sites
@@ -119,7 +118,7 @@ class Manifest(BaseModel):
     def listen(self, host: str, port: int) -> Address:
         # A machine often resolves its own name to a loopback address, so a name is not used for binding.
         address = self.address(host, port)
-        is_name = address.host != "localhost" and _HOST_NAME.fullmatch(address.host)
+        is_name = address.host != "localhost" and HOST_NAME.fullmatch(address.host)
         return Address("0.0.0.0", port) if is_name else address
 
     def names(self, host: str) -> list[str]:
@@ -131,7 +130,7 @@ class Manifest(BaseModel):
         return len(self.hosts) if self.is_local else 1
 
     def add(self, text: str, is_site: bool = False) -> str:
-        host = _checked_host(text)
+        host = checked_host(text)
         if host in self.hosts:
             raise invalid(f"host {host} is already in the cluster")
         if len(self.hosts) >= MAX_MEMBERS:
@@ -152,7 +151,7 @@ class Manifest(BaseModel):
 
     def set_alt_names(self, host: str, names: Sequence[str]) -> None:
         if names:
-            self.alt_names[host] = [_checked_host(name) for name in names]
+            self.alt_names[host] = [checked_host(name) for name in names]
 
     def text(self) -> str:
         return self.model_dump_json(indent=2) + "\n"
@@ -170,6 +169,7 @@ def write_deployment(
     schedules: Path | None = None,
     is_local: bool = False,
     is_confined: bool = False,
+    founding: str | None = None,
 ) -> list[Path]:
     """Write a new deployment and return the folders of the hosts and then of the sites.
 
@@ -188,6 +188,7 @@ def write_deployment(
         http_port=http_port,
         is_local=is_local,
         is_confined=is_confined,
+        founding=founding,
     )
     for host in hosts:
         manifest.add(host)
@@ -292,7 +293,7 @@ def renew(folder: Path, host: str | None, alt_names: Sequence[str], days: int) -
     with the script that admits it. Raises InterfaceError or OSError.
     """
     manifest, authority = open_deployment(folder)
-    hosts = manifest.hosts if host is None else [_checked_host(host)]
+    hosts = manifest.hosts if host is None else [checked_host(host)]
     files = {}
     for name in hosts:
         if name not in manifest.hosts:
@@ -336,7 +337,7 @@ def _host_files(
 def _config_text(manifest: Manifest, host: str) -> str:
     http = ""
     if manifest.http_port is not None:
-        names = [name for name in manifest.names(host) if _HOST_NAME.fullmatch(name)]
+        names = [name for name in manifest.names(host) if HOST_NAME.fullmatch(name)]
         http = _HTTP.format(listen=manifest.listen(host, manifest.http_port), names=json.dumps(names))
     node_id = manifest.hosts.index(host)
     listed = manifest.hosts[: max([node_id, *manifest.voters]) + 1]
@@ -350,6 +351,7 @@ def _config_text(manifest: Manifest, host: str) -> str:
         sql_listen=manifest.listen(host, manifest.sql_port),
         cluster_listen=manifest.listen(host, manifest.cluster_port),
         secret=CONFINED_LINE if manifest.confines(host) else SECRET_LINE,
+        founding=_FOUNDING.format(manifest.founding) if manifest.founding and host not in manifest.sites else "",
         hub_only=_HUB_ONLY if host in manifest.sites else "",
         members="\n".join(_member_line(manifest, member, host) for member in listed),
     )
@@ -381,7 +383,7 @@ def open_deployment(folder: Path, *, is_confining: bool = False) -> tuple[Manife
     if manifest.confining_step and not is_confining:
         hint = f"Continue with exdbsql confine --step {manifest.confining_step + 1}."
         raise invalid(f"the sites of {folder} are being confined", hint)
-    manifest.hosts = [_checked_host(host) for host in manifest.hosts]
+    manifest.hosts = [checked_host(host) for host in manifest.hosts]
     return manifest, Authority(read_text(folder / "ca.crt"), read_text(folder / "ca.key"))
 
 
@@ -397,18 +399,3 @@ def read_text(path: Path) -> str:
     if len(text.strip()) < {".secret": MIN_SECRET_LENGTH, ".password": 1}.get(path.suffix, 0):
         raise invalid(f"{path} is {'too short' if text.strip() else 'empty'}", "Copy it from the folder of a voter.")
     return text
-
-
-def _checked_host(text: str) -> str:
-    """The canonical form of a host, which is also safe as a folder name and in TOML."""
-    host = text.strip().lower()
-    if _HOST_NAME.fullmatch(host) and len(host) <= 253:
-        return host
-    try:
-        address = ipaddress.ip_address(host.removeprefix("[").removesuffix("]"))
-    except ValueError:
-        address = None
-    if address is None or address.is_unspecified or "%" in host:
-        hint = "Set ports with --sql-port and --cluster-port." if ":" in host else None
-        raise invalid(f"{text!r} is not the name or IP address of a host", hint)
-    return str(address)

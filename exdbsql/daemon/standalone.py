@@ -1,31 +1,38 @@
-"""``exdbsql serve DIR``: a durable standalone server without a configuration file.
+"""``exdbsql serve DIR``: a durable server without a configuration file, standalone or with ``--join``.
 
-The directory has the same format as that of ``connect("path/to/folder")``.
+A standalone server's directory has the format of ``connect("path/to/folder")``. A node's is its ``state_dir``.
 """
 
 import errno
 import logging
 import os
+import select
 import shlex
 import socket
+import sys
+import time
+from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 from urllib.parse import quote
 
 from exdbsql.common.address import DEFAULT_SQL_PORT, Address, parse_address
-from exdbsql.daemon.config import NodeConfig, check_config
-from exdbsql.daemon.environment import apply_overrides
+from exdbsql.daemon.config import NodeConfig
+from exdbsql.daemon.folder_options import FolderOptions, checked
+from exdbsql.daemon.identity import stored_identity
+from exdbsql.daemon.join import RETRY_S, JoiningNode, JoinOptions
 from exdbsql.daemon.ports import LOOPBACK
 from exdbsql.daemon.serve import Initializer, serve
 from exdbsql.database.folders import checked_folder
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import Error, InterfaceError, OperationalError
+from exdbsql.schema.errors import DuplicateNodeIdError, Error, InterfaceError, OperationalError
+from exdbsql.schema.files.local_paths import local_path
 
 log = logging.getLogger("exdbsql.server")
 
-_NODE_VARIABLES: Final = ("EXDBSQL_CLUSTER_", "EXDBSQL_DATABASE_IS_DISK", "EXDBSQL_DATABASE_STATE_DIR")
-_NODE_FILES: Final = ("node*.toml", "node-*.marker.json", "deployment.json")
+_CONFIGURATIONS: Final = ("node*.toml", "deployment.json")
 
 
 def serve_folder(
@@ -35,11 +42,41 @@ def serve_folder(
     *,
     listen: str | None = None,
     archive: str | None = None,
+    join: JoinOptions | None = None,
     initialize: Initializer | None = None,
     until_eof: bool = False,
 ) -> None:
     """Serve the database in `folder`, which is created if it is missing. Returns and raises like `serve`."""
-    config = _config(_data_directory(folder), listen, port, schema, archive)
+    options = FolderOptions(folder, listen, port, schema, archive)
+    join = (join or JoinOptions()).with_variables(os.environ)
+    run = partial(_run, initialize=initialize, until_eof=until_eof)
+    if join.founders:
+        _serve_node(replace(options, folder=_node_directory(folder)), join, run, until_eof)
+        return
+    options = replace(options, folder=_data_directory(folder))
+    values = options.values(ignored=("EXDBSQL_CLUSTER_",), reason="it applies only with --join or -c")
+    options.choose_sql_address(values["sql"], Address(LOOPBACK, DEFAULT_SQL_PORT))
+    run(checked(values))
+
+
+def _serve_node(options: FolderOptions, join: JoinOptions, run: Callable[[NodeConfig], None], until_eof: bool) -> None:
+    node, pause = JoiningNode(options, join), _pause_until_eof if until_eof else time.sleep
+    while True:
+        config = node.wait_for_config(pause)
+        try:
+            return run(config)
+        except DuplicateNodeIdError:
+            if not node.is_provisional or stored_identity(options.folder):
+                raise
+        pause(RETRY_S)  # A cluster has appeared, and may have another ID for this address.
+
+
+def _pause_until_eof(seconds: float) -> None:
+    if select.select([0], [], [], seconds)[0] and not os.read(0, 4096):
+        sys.exit()
+
+
+def _run(config: NodeConfig, *, initialize: Initializer | None, until_eof: bool) -> None:
     _check_bindable(parse_address(config.sql.listen, lowest_port=0))
     try:
         greeting = partial(_how_to_connect, config.database.name)
@@ -47,16 +84,37 @@ def serve_folder(
     except Error as error:
         if error.sqlstate == sqlstate.INVALID_SCHEMA_DEFINITION and error.file is None:
             error.hint = "--schema only creates a database. Start without it, and change the tables with SQL."
-        elif error.sqlstate == sqlstate.OBJECT_IN_USE:
+        elif error.sqlstate == sqlstate.OBJECT_IN_USE and config.cluster is None:
             error.hint = "Connect to that process if it is a server, or stop it."
         raise
 
 
+def _node_directory(folder: Path) -> Path:
+    path = local_path("DIR", folder).expanduser().resolve()
+    if any(path.glob("*.checkpoint")) or any(path.glob("*.wal")):
+        if _is_node_storage(path):
+            raise InterfaceError(f"directory {str(folder)!r} is a part of a node's", hint=f"Give {path.parent}.")
+        raise InterfaceError(
+            f"directory {str(folder)!r} holds a standalone database, which --join would not serve",
+            hint="Start it without --join. To make it the first node, run exdbsql backup, and then "
+            "exdbsql restore FILE NEW_DIR with the same --join.",
+        )
+    return path if _has_node(path) and not _has_configuration(path) else _data_directory(folder)
+
+
+def _has_node(folder: Path) -> bool:
+    return any(folder.glob("node-*.marker.json")) or any(folder.glob("node-[0-9]*/"))
+
+
+def _has_configuration(folder: Path) -> bool:
+    return any(any(folder.glob(pattern)) for pattern in _CONFIGURATIONS)
+
+
 def _data_directory(folder: Path) -> Path:
-    if any(any(folder.glob(pattern)) for pattern in _NODE_FILES) or _is_node_storage(folder.resolve()):
+    if _has_configuration(folder) or _has_node(folder) or _is_node_storage(folder.resolve()):
         raise InterfaceError(
             f"directory {str(folder)!r} belongs to a configured node",
-            hint="Start the node with its configuration: exdbsql serve -c FILE",
+            hint="Start the node with its --join or EXDBSQL_CLUSTER_JOIN, or its configuration: exdbsql serve -c FILE",
         )
     try:
         return checked_folder(folder)
@@ -71,42 +129,6 @@ def _data_directory(folder: Path) -> Path:
 
 def _is_node_storage(folder: Path) -> bool:
     return os.path.exists(f"{folder}.marker.json")
-
-
-def _config(folder: Path, listen: str | None, port: int | None, schema: Path | None, archive: str | None) -> NodeConfig:
-    """The command line overrides the environment, which overrides the defaults."""
-    database: dict[str, Any] = {"name": "exdb", "schema": os.devnull, "memory": "100%"}
-    sql: dict[str, Any] = {"listen": LOOPBACK}
-    values: dict[str, Any] = {"database": database, "sql": sql}
-    for name in apply_overrides(values, NodeConfig, os.environ):
-        if name.upper().startswith(_NODE_VARIABLES):
-            log.warning("environment variable %s is ignored: it applies only to serve -c FILE", name)
-    values.pop("cluster", None)
-    if archive is not None:
-        values.setdefault("archive", {})["url"] = archive
-    database |= {"schema": str(schema or database["schema"]), "is_disk": True, "state_dir": str(folder)}
-    address = parse_address(sql["listen"], default_port=DEFAULT_SQL_PORT, lowest_port=0)
-    if listen is not None:
-        address = parse_address(listen, default_port=address.port, lowest_port=0)
-    sql["listen"] = str(address if port is None else Address(address.host, port))
-    if not address.is_loopback:
-        _require_password(sql)
-    return check_config(values, Path("environment"))
-
-
-def _require_password(sql: dict[str, Any]) -> None:
-    """Loopback clients need it too, because a proxy or a container's port mapping makes remote clients look local."""
-    if not (sql.get("admin_password") or sql.get("admin_password_file")):
-        hint = "Set EXDBSQL_SQL_ADMIN_PASSWORD or EXDBSQL_SQL_ADMIN_PASSWORD_FILE for the user exdb."
-    elif sql.setdefault("auth", "password") != "password":
-        hint = "Unset EXDBSQL_SQL_AUTH."
-    else:
-        return
-    raise InterfaceError(
-        f"{sql['listen']} is reachable from the network, so the server requires a password",
-        sqlstate=sqlstate.CONFIG_FILE_ERROR,
-        hint=hint,
-    )
 
 
 def _check_bindable(address: Address) -> None:

@@ -12,7 +12,7 @@ from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.definitions.roles import hide_passwords
 from exdbsql.commands.planning.statement_cache import DdlText, PlannedStatement, StatementCache
 from exdbsql.commands.statement import Control
-from exdbsql.commands.syntax.control import AccessText, Truncate
+from exdbsql.commands.syntax.control import AccessText, Show, Truncate
 from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.commands.syntax.resolution import WITH_NAMES, resolved_statement
 from exdbsql.engine.ddl.rebase import follow
@@ -324,9 +324,24 @@ class SessionPlans:
         if missing:
             self._wait_for_definitions(missing)
             return self._look_up(sql, parameters, has_waited=True)
+        if not keep and self._would_show_empty_catalog(found):
+            self._database.wait_ready()
+            return self._look_up(sql, parameters, has_waited=True)
         if isinstance(found, PlannedStatement) and found.uses_replicated or self._may_read_diverged_rows(found):
             self._database.wait_ready()
         return found
+
+    def _would_show_empty_catalog(self, found: PlannedStatement | Control | DdlText) -> bool:
+        """Whether a joining node must wait before it lists definitions. A migration would take them for the cluster's.
+
+        Without ``founding = "all"``, the node lists those of its start-up schema.
+        """
+        replication = self._database.replication
+        if replication is None or replication.node.params.founding != "all" or replication.has_diverged:
+            return False
+        if isinstance(found, Show):
+            return found.words[:1] in (("tables",), ("indexes",), ("index",), ("columns",), ("create",))
+        return isinstance(found, PlannedStatement) and found.statement.reads_definitions()
 
     def _may_read_diverged_rows(self, found: PlannedStatement | Control | DdlText) -> bool:
         """Whether a diverged node must refuse a COPY or a routine call. No plan lists the tables that these read."""

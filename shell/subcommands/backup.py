@@ -1,21 +1,25 @@
 """``exdbsql backup``, ``exdbsql restore``, ``exdbsql verify`` and ``exdbsql salvage``."""
 
+import os
 import secrets
 import signal
 import sys
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
 from exdbsql.shell.subcommands.exits import or_exit
+from exdbsql.shell.subcommands.join_options import join_options
 from exdbsql.shell.subcommands.paths import BackupPlace, LocalPath
 from exdbsql.shell.subcommands.server_options import ConnectingCommand
 
 if TYPE_CHECKING:
     from exdbsql.backup.information import BackupInfo, Place, Progress
     from exdbsql.backup.restore import Destination
+    from exdbsql.daemon.config import NodeConfig
 
 T = TypeVar("T")
 
@@ -87,6 +91,7 @@ def locate(target: str) -> str:
 @click.option("--before", metavar="COMMIT", help="Restore the moment before this commit; see exdbsql history.")
 @timeline_option
 @identity_option
+@join_options
 def restore(
     file: "Place",
     folder: Path | None,
@@ -97,21 +102,25 @@ def restore(
     before: str | None,
     timeline: str | None,
     identity: Path | None,
+    **join: Any,
 ) -> None:
     """Create a standalone database in DIR, or the nodes of a new cluster, from the backup or archive FILE.
 
     FILE is a path, a URL, or - for standard input. The directories must be empty or new. Without --to or --before,
     an archive is restored to its end.
+
+    With the --join options of serve, DIR becomes the first node of a new cluster, which the other nodes join empty.
     """
     from exdbsql.archive.restore import restore_place
     from exdbsql.archive.targets import Moment
     from exdbsql.backup.encryption import Keys
     from exdbsql.backup.places import name_of
-    from exdbsql.backup.restore import Destination
 
     if (folder is None) != bool(configs):
         raise click.UsageError("give either DIR or --config")
-    destinations = [Destination(folder)] if folder else or_exit(lambda: list(map(_destination, configs)))
+    if configs and any(join.values()):
+        raise click.UsageError("--config cannot be combined with --join, --advertise, --certs or --no-tls")
+    destinations = or_exit(lambda: [_folder_destination(folder, join)] if folder else list(map(_destination, configs)))
     nodes = [one.params for one in destinations if one.params is not None]
     ranks = {tuple(member.qrank for member in params.nodes) for params in nodes if not params.hub_only}
     if len(ranks) > 1:  # A site has its own list, and joins later.
@@ -146,16 +155,33 @@ def restore(
             warn(f"the backup has no LOCAL or DISTRIBUTED rows of node {params.nodeId}")
 
 
+def _folder_destination(folder: Path, options: dict[str, Any]) -> "Destination":
+    """The variables count only beside --join, so that a node's container can also restore a standalone copy."""
+    from exdbsql.backup.restore import Destination
+
+    if not any(options.values()):
+        return Destination(folder)
+    from exdbsql.daemon.folder_options import FolderOptions
+    from exdbsql.daemon.join import JoiningNode, JoinOptions
+
+    config = JoiningNode(FolderOptions(folder), JoinOptions(**options).with_variables(os.environ)).first_node_config()
+    return replace(_destination_of(config), is_first_node=True)
+
+
 def _destination(path: Path) -> "Destination":
+    from exdbsql.daemon.config import load_config
+
+    return _destination_of(load_config(path))
+
+
+def _destination_of(config: "NodeConfig") -> "Destination":
     from exdbsql.api import state_folder
     from exdbsql.backup.restore import Destination
-    from exdbsql.daemon.config import load_config
     from exdbsql.database.startup_schema import load_startup_schema
 
-    config = load_config(path)
     section = config.database
     if section.state_dir is None and config.cluster is None and not section.is_disk:
-        raise click.UsageError(f"{path} needs a state_dir to hold the backup")
+        raise click.UsageError(f"{config.path} needs a state_dir to hold the backup")
     return Destination(
         state_folder(section.name, None if section.state_dir is None else config.resolve(section.state_dir)),
         load_startup_schema(config.resolve(section.schema_file)),

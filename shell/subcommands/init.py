@@ -41,6 +41,11 @@ _TRUSTED: Final = (
 @click.option("--http-port", type=int, help="Port for the status page and metrics. Without --hosts, node i adds i.")
 @click.option("--name", default="exdb", show_default=True, help="Name of the database.")
 @click.option("--disk", is_flag=True, help="Store commits on disk. --hosts and --sites always do.")
+@click.option(
+    "--founding",
+    type=click.Choice(["all", "quorum"]),
+    help="With --hosts or --sites: the voters that must be up and empty for the first start.  [default: quorum]",
+)
 def init(
     folder: Path,
     hosts: str | None,
@@ -54,6 +59,7 @@ def init(
     http_port: int | None,
     name: str,
     disk: bool,
+    founding: str | None,
 ) -> None:
     """Write the configurations and secrets of a cluster into DIR."""
     from exdbsql.daemon.initialize import InitPlan
@@ -67,7 +73,7 @@ def init(
     elif hosts is None and sites is None:
         _init_loopback(folder, plan)
     else:
-        or_exit(lambda: _init_deployment(folder, plan, _split(hosts), _split(sites), schedules, confined))
+        or_exit(lambda: _init_deployment(folder, plan, _split(hosts), _split(sites), schedules, confined, founding))
 
 
 def _check_options(context: click.Context) -> None:
@@ -79,6 +85,8 @@ def _check_options(context: click.Context) -> None:
         raise click.UsageError(f"--add-site and --{min(others).replace('_', '-')} cannot be combined")
     if (for_sites := given & {"schedules", "confined"}) and not given & {"sites", "add_site"}:
         raise click.UsageError(f"--{min(for_sites)} needs --sites or --add-site")
+    if "founding" in given and not given & {"hosts", "sites"}:
+        raise click.UsageError("--founding needs --hosts or --sites")
     if "sites" in given and context.params["sites"].isdigit():
         raise click.UsageError("--sites takes the names of the sites, such as north,south")
 
@@ -103,7 +111,13 @@ def _init_loopback(folder: Path, plan: "InitPlan") -> None:
 
 
 def _init_deployment(
-    folder: Path, plan: "InitPlan", hosts: list[str], sites: list[str], schedules: Path | None, is_confined: bool
+    folder: Path,
+    plan: "InitPlan",
+    hosts: list[str],
+    sites: list[str],
+    schedules: Path | None,
+    is_confined: bool,
+    founding: str | None,
 ) -> None:
     from exdbsql.common.address import Address
     from exdbsql.daemon.deployment import sql_addresses, write_deployment
@@ -114,7 +128,15 @@ def _init_deployment(
         hosts = ["hub"] if plan.nodes == 1 else [f"hub{node_id}" for node_id in range(plan.nodes)]
     ports = plan.sql_port, plan.cluster_port, plan.http_port
     written = write_deployment(
-        folder, hosts, plan.name, *ports, sites=sites, schedules=schedules, is_local=is_local, is_confined=is_confined
+        folder,
+        hosts,
+        plan.name,
+        *ports,
+        sites=sites,
+        schedules=schedules,
+        is_local=is_local,
+        is_confined=is_confined,
+        founding=founding,
     )
     addresses = sql_addresses(folder)
     for node_id, (path, address) in enumerate(addresses.items()):

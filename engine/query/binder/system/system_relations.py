@@ -1,14 +1,16 @@
 """Binds system relations and sequences in FROM."""
 
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.engine.query.catalog.readers import CatalogReader
 from exdbsql.engine.query.catalog.relations import SEQUENCE_COLUMNS
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.ir.expressions import Call, Column
 from exdbsql.engine.query.ir.per_dictionary import PerDictionary
-from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan
+from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan, walk
+from exdbsql.engine.query.ir.statements import BoundStatement
+from exdbsql.engine.query.ir.volatility import evaluated_parts
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source
 from exdbsql.schema import sqlstate
@@ -27,6 +29,12 @@ from exdbsql.schema.types.sql_types import BIGINT, OID
 from exdbsql.schema.versioning.overrides import overridable
 
 _Reader = Callable[[Any], list[tuple[Any, ...]]]
+_OF_DEFINITIONS: Final = "system_rows(txn)"
+
+
+def reads_definitions(bound: BoundStatement) -> bool:
+    """Whether a statement scans a system relation whose rows come from the definitions, and not from the session."""
+    return any(type(part) is Call and part.template == _OF_DEFINITIONS for part in walk(evaluated_parts(bound)))
 
 
 def new_source(names: Names) -> CatalogSource:
@@ -98,7 +106,7 @@ def _add(scope: Scope, node: syntax.TableRef, alias: str, rel: int, oid: int, co
     return scope.add_item(node, alias, rel, outputs)
 
 
-def _scan(rel: int, name: str, width: int, read: _Reader, template: str = "system_rows(txn)") -> Plan:
+def _scan(rel: int, name: str, width: int, read: _Reader, template: str = _OF_DEFINITIONS) -> Plan:
     call = Call(BIGINT, False, "system_rows", template, (), names=(("system_rows", read),), volatility="stable")
     return FunctionScan(rel, (call,), (width + 1,), name, False)
 

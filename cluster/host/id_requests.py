@@ -1,0 +1,40 @@
+"""Answers a node that asks for its ID (cluster/replica/node_ids.py).
+
+The node repeats its request. A ready member proposes the assignment, and names the ID once it has applied it.
+"""
+
+from collections.abc import Callable
+from functools import partial
+
+from exdbsql.cluster.features import LEVEL_5_FORMS
+from exdbsql.cluster.replica.node_ids import IdRequest
+from exdbsql.cluster.replica.replica import Replica
+
+Ask = Callable[[Callable[[], int], Callable[[object], None]], None]
+
+
+class IdRequests:
+    """One incarnation's answers. `ask` proposes an entry."""
+
+    def __init__(self, replica: Replica, ask: Ask) -> None:
+        self._replica = replica
+        self._ask = ask
+        self._proposed: set[str] = set()
+
+    def answer(self, request: IdRequest) -> int | str:
+        """Return the ID, or the reason why there is none yet."""
+        replica = self._replica
+        status = replica.status()
+        if not status.ready:
+            return f"it is not ready, and waits for {status.waiting_for}"
+        ids, (members, sites) = replica.applier.agreements.node_ids, replica.applier.id_holders(replica.core.applied)
+        if (node_id := ids.id_of(request.addr, members, sites)) is not None:
+            return node_id
+        if replica.feature_level < LEVEL_5_FORMS:
+            return "the cluster cannot assign node IDs before ALTER CLUSTER UPGRADE"
+        if ids.choose(request, members, sites) is None:
+            return "all node IDs are taken"
+        if request.addr not in self._proposed:
+            self._proposed.add(request.addr)
+            self._ask(partial(replica.submit_id_request, request), lambda _: self._proposed.discard(request.addr))
+        return "it has proposed an ID"

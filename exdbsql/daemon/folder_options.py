@@ -1,0 +1,81 @@
+"""The configuration of ``exdbsql serve DIR``. Options override variables, which override the defaults."""
+
+import logging
+import os
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+from exdbsql.common.address import Address, parse_address
+from exdbsql.daemon.config import NodeConfig, check_config
+from exdbsql.daemon.environment import apply_overrides
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import InterfaceError
+
+log = logging.getLogger("exdbsql.server")
+
+JOIN_VARIABLES: Final = {
+    "founders": "EXDBSQL_CLUSTER_JOIN",
+    "advertise": "EXDBSQL_CLUSTER_ADVERTISE",
+    "certs": "EXDBSQL_CLUSTER_CERTS",
+    "no_tls": "EXDBSQL_CLUSTER_NO_TLS",
+}
+"""The variables of the options in join.py. They are no keys of a configuration file."""
+
+
+@dataclass(frozen=True, slots=True)
+class FolderOptions:
+    """The directory, and the options that a standalone server and a node share."""
+
+    folder: Path
+    listen: str | None = None
+    port: int | None = None
+    schema: Path | None = None
+    archive: str | None = None
+
+    def values(self, *, ignored: tuple[str, ...], reason: str) -> dict[str, Any]:
+        """The unchecked sections, without the variables whose names begin as in `ignored`. Raises InterfaceError."""
+        environment = {name: text for name, text in os.environ.items() if name not in JOIN_VARIABLES.values()}
+        for name in [name for name in environment if name.upper().startswith(ignored)]:
+            log.warning("environment variable %s is ignored: %s", name, reason)
+            del environment[name]
+        database: dict[str, Any] = {"name": "exdb", "schema": os.devnull, "memory": "100%"}
+        values: dict[str, Any] = {"database": database, "sql": {}}
+        apply_overrides(values, NodeConfig, environment)
+        if database.get("is_disk", True) is not True:
+            log.warning("environment variable EXDBSQL_DATABASE_IS_DISK is ignored: serve DIR is always durable")
+        if Path(database.get("state_dir", self.folder)).resolve() != self.folder.resolve():
+            log.warning("environment variable EXDBSQL_DATABASE_STATE_DIR is ignored: the command names a directory")
+        if self.archive is not None:
+            values.setdefault("archive", {})["url"] = self.archive
+        database |= {"schema": str(self.schema or database["schema"]), "is_disk": True, "state_dir": str(self.folder)}
+        return values
+
+    def choose_sql_address(self, sql: dict[str, Any], default: Address) -> None:
+        """Set ``listen`` in the section `sql`. Raises InterfaceError."""
+        address = default
+        for text in filter(None, (sql.get("listen"), self.listen)):
+            address = parse_address(text, default_port=address.port, lowest_port=0)
+        sql["listen"] = str(address if self.port is None else Address(address.host, self.port))
+        if not address.is_loopback:
+            require_password(sql, parse_address(sql["listen"], lowest_port=0))
+
+
+def checked(values: dict[str, Any]) -> NodeConfig:
+    """The configuration with these sections. Raises InterfaceError."""
+    return check_config(values, Path("environment"))
+
+
+def require_password(sql: dict[str, Any], address: Address) -> None:
+    """Loopback clients need it too, because a proxy or a container's port mapping makes remote clients look local."""
+    if not (sql.get("admin_password") or sql.get("admin_password_file")):
+        hint = "Set EXDBSQL_SQL_ADMIN_PASSWORD or EXDBSQL_SQL_ADMIN_PASSWORD_FILE for the user exdb."
+        raise exposed(address, "a password", hint)
+    if sql.setdefault("auth", "password") != "password":
+        raise exposed(address, "a password", "Unset EXDBSQL_SQL_AUTH.")
+
+
+def exposed(address: Address, missing: str, hint: str) -> InterfaceError:
+    """The error for an address beyond loopback that lacks a protection."""
+    message = f"{address} is reachable from the network, so the server requires {missing}"
+    return InterfaceError(message, sqlstate=sqlstate.CONFIG_FILE_ERROR, hint=hint)

@@ -1,0 +1,151 @@
+"""``exdbsql serve DIR --join``: the settings of a durable cluster node, derived from the list of the founders.
+
+The node's address comes from own_address.py, and its ID from identity.py.
+"""
+
+import time
+from collections.abc import Callable, Mapping
+from copy import deepcopy
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Final
+
+from exdbsql.cluster.host.wait_log import WaitLog
+from exdbsql.cluster.parameters import ClusterParams, NotifyCallback
+from exdbsql.common.address import Address, parse_address
+from exdbsql.daemon.certificate_folder import use_certificates
+from exdbsql.daemon.config import ClusterSection, NodeConfig
+from exdbsql.daemon.folder_options import JOIN_VARIABLES, FolderOptions, checked, exposed, require_password
+from exdbsql.daemon.generated_files import invalid
+from exdbsql.daemon.host_names import HOST_NAME
+from exdbsql.daemon.identity import Identity, ask_for_identity, stored_identity
+from exdbsql.daemon.log_writer import Output
+from exdbsql.daemon.own_address import UnresolvedError, bind_host, cluster_address, founders_in, own_address
+
+_IMPLIED: Final = tuple(f"EXDBSQL_CLUSTER_{key}" for key in ("NODEID", "NODES", "FOUNDING", "HUB_ONLY", "CONFINED"))
+
+RETRY_S: Final = 0.3
+_PORT_DISTANCE: Final = 100
+"""The SQL port is this far below the cluster port by default, and the HTTP port this far above."""
+
+
+@dataclass(frozen=True)
+class JoinOptions:
+    """The options ``--join``, ``--advertise``, ``--certs`` and ``--no-tls``. An empty value is absent."""
+
+    founders: str = ""
+    advertise: str = ""
+    certs: str = ""
+    no_tls: bool = False
+
+    def with_variables(self, environment: Mapping[str, str]) -> "JoinOptions":
+        """These options, with the missing ones from their variables. Raises InterfaceError."""
+        texts = {field: environment.get(name, "").strip() for field, name in JOIN_VARIABLES.items()}
+        if (no_tls := texts["no_tls"].lower()) not in ("", "true", "false"):
+            raise invalid(f"environment variable {JOIN_VARIABLES['no_tls']}: expected true or false, not {no_tls!r}")
+        certs, without_tls = self.certs, self.no_tls
+        if not (certs or without_tls):
+            certs, without_tls = texts["certs"], no_tls == "true"
+        options = JoinOptions(
+            self.founders or texts["founders"], self.advertise or texts["advertise"], certs, without_tls
+        )
+        if options != JoinOptions() and not options.founders:
+            raise invalid("--advertise, --certs and --no-tls, or their variables, need --join or EXDBSQL_CLUSTER_JOIN")
+        if options.certs and options.no_tls:
+            raise invalid("--certs and --no-tls cannot be combined")
+        return options
+
+
+class _ProvisionalSection(ClusterSection):
+    """The section of a founder whose ID is its position in the list."""
+
+    def parameters(self, notify: NotifyCallback | None = None, resolve: Callable[[str], Path] = Path) -> ClusterParams:
+        return replace(super().parameters(notify, resolve), provisional_id=True)
+
+
+class JoiningNode:
+    """Builds the configuration of the node in a directory.
+
+    Attributes:
+        is_provisional: whether the last configuration has a provisional ID.
+
+    Raises:
+        InterfaceError: from any call. An option or a variable is invalid, or the node would be unprotected.
+    """
+
+    def __init__(self, folder: FolderOptions, join: JoinOptions) -> None:
+        self.is_provisional = False
+        self._options, self._founders, self._no_tls = folder, founders_in(join.founders), join.no_tls
+        self._advertised = cluster_address(join.advertise) if join.advertise else None
+        self._values = folder.values(ignored=_IMPLIED, reason="--join decides it")
+        if join.certs:
+            use_certificates(self._values, Path(join.certs))
+        for address in [*self._founders, self._advertised]:
+            self._require_protection(address)
+
+    def wait_for_config(self, pause: Callable[[float], object]) -> NodeConfig:
+        """Wait until the node knows its address and its ID. `pause` gets seconds."""
+        stored = stored_identity(self._options.folder)
+        with Output(as_json=self._values.get("log", {}).get("format") == "json"):
+            waits = WaitLog("this node")
+            while isinstance(outcome := self._attempt(stored), str):
+                waits.look(outcome, time.monotonic())
+                pause(RETRY_S)
+        return outcome
+
+    def first_node_config(self) -> NodeConfig:
+        """The configuration of node 0 in a cluster of which it is the only member."""
+        try:
+            return self._config(own_address(self._founders, self._advertised, None), Identity(0))
+        except UnresolvedError as names:
+            raise invalid(f"cannot resolve {names}", "Name this node's address with --advertise.") from None
+
+    def _attempt(self, stored: Identity | None) -> NodeConfig | str:
+        recorded = cluster_address(stored.listed.addr) if stored and stored.listed else None
+        try:
+            own = own_address(self._founders, self._advertised, recorded)
+        except UnresolvedError as names:
+            return f"one of these names to resolve to its machine: {names}. A further node needs --advertise"
+        if stored is not None:
+            return self._config(own, stored)
+        alone = self._config(own, Identity(0))
+        assert alone.cluster is not None
+        found = ask_for_identity(own, self._founders, alone.cluster.parameters(resolve=alone.resolve))
+        return f"its ID from a ready member: {found}" if isinstance(found, str) else self._config(own, found)
+
+    def _config(self, own: Address, identity: Identity) -> NodeConfig:
+        values, host = deepcopy(self._values), bind_host(own)
+        sql, http, cluster = (values.setdefault(section, {}) for section in ("sql", "http", "cluster"))
+        cluster |= {"nodeId": identity.node_id, "nodes": identity.nodes(own, self._founders), "founding": "all"}
+        cluster.setdefault("listen", str(Address(host, own.port)))
+        for address in own, parse_address(cluster["listen"]):
+            self._require_protection(address)
+        sql.setdefault("activity_scope", "cluster")
+        self._options.choose_sql_address(sql, Address(host, max(own.port - _PORT_DISTANCE, 0)))
+        if not own.is_loopback:
+            require_password(sql, own)
+        http.setdefault("listen", str(Address(host, (own.port + _PORT_DISTANCE) % 65536)))
+        if HOST_NAME.fullmatch(own.host) and isinstance(names := http.setdefault("allowed_hosts", []), list):
+            names.append(own.host)
+        for section in sql, http:
+            self._require_protection(parse_address(section["listen"], lowest_port=0), is_cluster_port=False)
+        config, self.is_provisional = checked(values), identity.is_provisional
+        if identity.is_provisional:
+            return config.model_copy(update={"cluster": _ProvisionalSection.model_validate(cluster)})
+        return config
+
+    def _require_protection(self, address: Address | None, *, is_cluster_port: bool = True) -> None:
+        if address is None or address.is_loopback:
+            return
+        sql, cluster = self._values.get("sql", {}), self._values.get("cluster", {})
+        if is_cluster_port and not (cluster.get("secret") or cluster.get("secret_file")):
+            hint = "Set EXDBSQL_CLUSTER_SECRET or EXDBSQL_CLUSTER_SECRET_FILE to the same secret on all nodes."
+            raise exposed(address, "a cluster secret", hint)
+        require_password(dict(sql), address)
+        has_peer_tls = not is_cluster_port or cluster.get("nwparams", {}).get("ssl_params")
+        if not (self._no_tls or (has_peer_tls and sql.get("ssl_cert_file"))):
+            hint = (
+                "Give --certs a folder that exdbsql certs DIR --create has written. On a trusted network, --no-tls "
+                f"or {JOIN_VARIABLES['no_tls']}=true sends all data in clear text."
+            )
+            raise exposed(address, "TLS", hint)

@@ -1,0 +1,35 @@
+"""The options that describe a node without a configuration file. They are the fields of ``JoinOptions``."""
+
+from collections.abc import Callable
+from typing import Final, TypeVar
+
+import click
+
+F = TypeVar("F", bound=Callable[..., object])
+
+_OPTIONS: Final = (
+    click.option(
+        "--join",
+        "founders",
+        default="",
+        metavar="A,B,C",
+        help="The cluster's first nodes, as HOST[:PORT] with the default port 5600.  [EXDBSQL_CLUSTER_JOIN]",
+    ),
+    click.option(
+        "--advertise",
+        default="",
+        metavar="HOST[:PORT]",
+        help="This node's cluster address, if it cannot be found in --join.  [EXDBSQL_CLUSTER_ADVERTISE]",
+    ),
+    click.option(
+        "--certs", default="", metavar="DIR", help="A folder from exdbsql certs --create.  [EXDBSQL_CLUSTER_CERTS]"
+    ),
+    click.option("--no-tls", is_flag=True, help="Allow clear text beyond loopback.  [EXDBSQL_CLUSTER_NO_TLS=true]"),
+)
+
+
+def join_options(command: F) -> F:
+    """Add the options to a command."""
+    for option in reversed(_OPTIONS):
+        command = option(command)
+    return command
