@@ -381,13 +381,14 @@ class Bootstrap:
             self._tell(node_id, self.round, False)
 
     def _tell_other_cluster(self) -> None:
+        """A node that keeps nothing of its cluster is not refused. It moves under `_go_over` when that cluster ends."""
         c = self.core
         others = {
             i: f.hello.cluster
             for i, f in self.facts.items()
             if f.hello.phase in (NORMAL, RECOVERING) and f.hello.cluster not in (0, c.cluster)
         }
-        if others and not self._refusal_told:
+        if others and (c.has_marker or c.log.last_index) and not self._refusal_told:
             self._refusal_told = True
             names = ", ".join(str(i) for i in sorted(others))
             text = (

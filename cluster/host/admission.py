@@ -56,7 +56,7 @@ class PeerAdmission:
         """Return this node's hello."""
         config, core = self._replica.config, self._replica.core
         # An empty node that has only heard of a cluster follows a forced recovery, so no peer may refuse it for that.
-        is_unbound = core.phase == ASKING and not (core.has_marker or config.left_marker or config.saved)
+        is_unbound = core.phase == ASKING and not (core.has_marker or config.left_marker or core.log.last_index)
         return Hello(
             node_id=config.node_id,
             incarnation=config.incarnation,

@@ -1,4 +1,4 @@
-"""Answers a node that asks for its ID (cluster/replica/node_ids.py).
+"""Answers a node that asks for its ID (cluster/core/node_ids.py).
 
 The node repeats its request. A ready member proposes the assignment, and names the ID once it has applied it.
 """
@@ -6,8 +6,8 @@ The node repeats its request. A ready member proposes the assignment, and names 
 from collections.abc import Callable
 from functools import partial
 
+from exdbsql.cluster.core.node_ids import IdRequest
 from exdbsql.cluster.features import LEVEL_5_FORMS
-from exdbsql.cluster.replica.node_ids import IdRequest
 from exdbsql.cluster.replica.replica import Replica
 
 Ask = Callable[[Callable[[], int], Callable[[object], None]], None]

@@ -18,6 +18,7 @@ from exdbsql.cluster.core import ready as core_ready
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.health_states import CATCHING_UP, HEALTHY
 from exdbsql.cluster.core.message_codec import from_wire
+from exdbsql.cluster.core.node_ids import IdRequest
 from exdbsql.cluster.core.phases import HALTED, RECOVERING
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.features import HEALTH_REPORTS, MemberLevels
@@ -46,7 +47,6 @@ from exdbsql.cluster.replica.disk import DiskWriter, LogDisk
 from exdbsql.cluster.replica.file_spool import FileSpool
 from exdbsql.cluster.replica.gate import FRAMES_TO_SITES
 from exdbsql.cluster.replica.membership_file import MembershipFile
-from exdbsql.cluster.replica.node_ids import IdRequest
 from exdbsql.cluster.replica.replica import Replica, ReplicaConfig
 from exdbsql.cluster.replica.reports import why_no_leader
 from exdbsql.cluster.replica.status import ReplicaStatus

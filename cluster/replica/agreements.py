@@ -13,7 +13,7 @@ Only log entries change this state, so it is identical on all nodes (R2).
 - Feature level: the highest activated level applies (cluster/features.py).
 - Preferred leaders: the last list applies (cluster/host/placement.py). It needs level 5. A node stays listed when it
   leaves, because it may return.
-- Node IDs: see :mod:`.node_ids`.
+- Node IDs: see cluster/core/node_ids.py.
 """
 
 from collections import defaultdict, deque
@@ -24,9 +24,9 @@ import msgpack
 
 from exdbsql.cluster.core.entries import COMMAND, CONFIG, ENTRY_KINDS, FENCE, MEETING, REVOKE, VERDICT, Entry
 from exdbsql.cluster.core.message_codec import configuration_from_wire
+from exdbsql.cluster.core.node_ids import ASSIGN, IdRequest, NodeIds
 from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.replica.lock_epochs import EPOCH, Epoch
-from exdbsql.cluster.replica.node_ids import ASSIGN, IdRequest, NodeIds
 from exdbsql.schema.errors import ProtocolError
 
 KEPT_VERDICTS: Final = 10_000

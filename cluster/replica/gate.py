@@ -38,11 +38,11 @@ from exdbsql.cluster.core.entries import (
     Propose,
 )
 from exdbsql.cluster.core.messages import MAX_NUMBER, Message
+from exdbsql.cluster.core.node_ids import MAX_ADDRESS
 from exdbsql.cluster.core.phases import IN_CLUSTER, LEADER
 from exdbsql.cluster.core.raft import Core
 from exdbsql.cluster.replica.agreements import is_sound
 from exdbsql.cluster.replica.lock_epochs import split_epoch
-from exdbsql.cluster.replica.node_ids import MAX_ADDRESS
 from exdbsql.cluster.transport import frames
 
 BYTES_PER_S: Final = 32 << 20

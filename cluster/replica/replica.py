@@ -19,6 +19,7 @@ from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.entries import COMMAND, MEETING, READ_MARK, REVOKE, VERDICT, Append, Entry, Proposal, Propose
 from exdbsql.cluster.core.invariants import check as check_invariants
 from exdbsql.cluster.core.messages import Join, Leave, Message, Outcomes
+from exdbsql.cluster.core.node_ids import IdRequest
 from exdbsql.cluster.core.phases import ENDED, IN_CLUSTER, LEADER, NORMAL, STOPPED
 from exdbsql.cluster.core.raft import Core
 from exdbsql.cluster.core.ready import Checkpoint, Ready, Save, Stopped
@@ -42,7 +43,6 @@ from exdbsql.cluster.replica.fencing import OwnIncarnation
 from exdbsql.cluster.replica.gate import Gate
 from exdbsql.cluster.replica.lock_epochs import EPOCH, NO_EPOCH, Epoch
 from exdbsql.cluster.replica.long_log import replay_spooled
-from exdbsql.cluster.replica.node_ids import IdRequest
 from exdbsql.cluster.replica.outbox import Outbox, batches
 from exdbsql.cluster.replica.status import QuorumCount, ReplicaStatus, count_of, status_of
 from exdbsql.cluster.state_machine import Origin, StateMachine

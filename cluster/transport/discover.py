@@ -7,9 +7,9 @@ import socket
 import time
 from dataclasses import dataclass
 
+from exdbsql.cluster.core.node_ids import IdRequest
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.parameters import SslParameters, check_int, check_secret, check_socket_path, split_address
-from exdbsql.cluster.replica.node_ids import IdRequest
 from exdbsql.cluster.transport.frames import DISCOVER, MEMBERS, REFUSED
 from exdbsql.cluster.transport.handshake import read_refusal
 from exdbsql.cluster.transport.secret import ANY_NODE, DiallerProof

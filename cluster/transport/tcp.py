@@ -30,8 +30,8 @@ from itertools import cycle
 from typing import Any, Final, Protocol
 
 from exdbsql.cluster.core.budget import Budget
+from exdbsql.cluster.core.node_ids import IdRequest
 from exdbsql.cluster.parameters import TcpParameters
-from exdbsql.cluster.replica.node_ids import IdRequest
 from exdbsql.cluster.threads import event_loop
 from exdbsql.cluster.threads.strand import Strand
 from exdbsql.cluster.transport.failure_detector import FailureDetector

@@ -1,7 +1,7 @@
 """Finds the ID of a node that starts with ``--join``. The first rule that applies decides:
 
 1. The membership file in its directory has the ID.
-2. A listed node names the ID that the log has assigned to its address (cluster/replica/node_ids.py).
+2. A listed node names the ID that the log has assigned to its address (cluster/core/node_ids.py).
 3. A listed node has a member with its address. The node is then an emptied member, and recovers under R6.
 4. No listed node knows a cluster, and the node is a founder. Its ID is its position in the list. That ID is
    provisional, because a cluster may appear that has another one for the address.
@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import Final
 
 from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.core.node_ids import IdRequest
 from exdbsql.cluster.parameters import ClusterParams
 from exdbsql.cluster.replica.membership_file import MembershipFile
-from exdbsql.cluster.replica.node_ids import IdRequest
 from exdbsql.cluster.transport.discover import Discovery, ask_who_is_there
 from exdbsql.common.address import Address
 from exdbsql.daemon.generated_files import invalid
