@@ -45,6 +45,13 @@ def lock(folder: Path) -> int:
     return descriptor
 
 
+def is_locked(folder: Path) -> bool:
+    """Whether a directory is in use. The test takes the lock for an instant, so a concurrent `lock` can fail."""
+    with suppress(OSError), (folder / LOCK_FILE).open("r+b", buffering=0) as file:
+        return not _try_lock(file.fileno())
+    return False
+
+
 def owner(folder: Path) -> int | None:
     """The process that locked the directory last, if it is known."""
     found = re.match(rb"\d+", _read(folder))

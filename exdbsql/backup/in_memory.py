@@ -29,7 +29,7 @@ from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.files.disk_sync import sync_folder
 
 BACKUP: Final = "backup"
-_SETTINGS: Final = "restore.json"
+SETTINGS: Final = "restore.json"
 
 
 def staged_folder(state_dir: Path, params: ClusterParams | None) -> Path:
@@ -42,14 +42,14 @@ def stage(backup: BackupFile, folder: Path, cluster_id: int, node_id: int) -> No
     with atomic_file(folder / BACKUP) as write:
         for block in backup.blocks():
             write(block)
-    with atomic_file(folder / _SETTINGS) as write:
+    with atomic_file(folder / SETTINGS) as write:
         write(json.dumps({"cluster_id": cluster_id, "node_id": node_id}).encode())
 
 
 def read_settings(folder: Path) -> tuple[int, int] | None:
     """The cluster ID and the node ID of the waiting copy, or None if there is none."""
     refuse_unfinished_restore(folder)
-    path = folder / _SETTINGS
+    path = folder / SETTINGS
     if not os.path.exists(path):
         return None
     try:
@@ -92,7 +92,7 @@ class StagedBackup:
             self.is_removed = True
             folder = Path(self.backup.path).parent
             with suppress(OSError):  # a copy that reappeared after a crash would prevent the next start
-                (folder / _SETTINGS).unlink()
+                (folder / SETTINGS).unlink()
                 sync_folder(folder)
             shutil.rmtree(folder, ignore_errors=True)
 

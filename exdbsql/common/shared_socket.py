@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Final
 
 from exdbsql.common.address import SharedName
+from exdbsql.common.platforms import require_unix
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.files.local_paths import local_path
@@ -43,6 +44,7 @@ def shared_file(name: SharedName, kind: str) -> Path:
 
 
 def _folder() -> Path:
+    require_unix("a database that is shared by name")
     folder = local_path(FOLDER_VARIABLE, os.environ.get(FOLDER_VARIABLE) or f"/tmp/exdbsql-{os.geteuid()}")
     try:
         folder.mkdir(mode=0o700, exist_ok=True)

@@ -18,6 +18,7 @@ from typing import Any, Final, Self
 from urllib.parse import quote
 
 from exdbsql.client.remote_session import connect_remote
+from exdbsql.common.platforms import require_unix
 from exdbsql.daemon.initialize import InitPlan, write_cluster
 from exdbsql.daemon.ports import reserve_ports
 from exdbsql.dbapi.connection import Connection
@@ -60,6 +61,7 @@ class LocalCluster:
 
         The nodes ignore ``EXDBSQL_*`` variables, which could point them to another server's port or data.
         """
+        require_unix("a cluster of local servers")
         environment = {name: text for name, text in os.environ.items() if not name.upper().startswith("EXDBSQL_")}
         cluster = cls(local_path("folder", folder).absolute(), environment=environment)
         with ExitStack() as reservations:

@@ -17,6 +17,7 @@ import sys
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, wait
 from contextlib import suppress
+from pathlib import Path
 from queue import Empty, SimpleQueue
 from time import monotonic
 from types import FrameType
@@ -28,10 +29,12 @@ from exdbsql.backup.schedule import BackupSchedule
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.common.address import Address, parse_address
 from exdbsql.common.machine_memory import budget_bytes, size_bytes
+from exdbsql.common.platforms import require_unix
 from exdbsql.common.schedule import Schedule, running
 from exdbsql.daemon.authentication import auth_policy
 from exdbsql.daemon.config import ExchangeSection, NodeConfig
 from exdbsql.daemon.drain import drain
+from exdbsql.daemon.ignored_data import refuse_ignored_data
 from exdbsql.daemon.log_writer import Output
 from exdbsql.daemon.patient_imports import patient_imports
 from exdbsql.daemon.signals import handling_stop_signals
@@ -90,6 +93,7 @@ def serve(
         Error: the node cannot start or go on: a schema with a mistake, a port in use, an id that is taken, another
             dictionary than the cluster's. The message says which.
     """
+    require_unix("a server")
     use_one_arena()
     with short_collections():
         if say is not None:
@@ -210,11 +214,8 @@ class NodeProcess:
 
     def _save_rows(self) -> None:
         """An entry that stops this in-memory node may stop all others too, and no copy of the rows would remain."""
-        section, database = self._config.database, self.database
-        folder = state_folder(
-            section.name, None if section.state_dir is None else self._config.resolve(section.state_dir)
-        )
-        path = folder / f"salvaged-node{database.node_id}-{secrets.token_hex(4)}.backup"
+        database = self.database
+        path = _state_folder(self._config) / f"salvaged-node{database.node_id}-{secrets.token_hex(4)}.backup"
         try:
             info = back_up(database.engine, database.backups.schema, path)
             outcome = f"The rows up to log position {info.log_position} are saved in {path}."
@@ -330,11 +331,13 @@ def open_configured(config: NodeConfig, notify: Callable[[int, NodeInfo], None] 
     """The database of a configuration, with its cluster node where it has one; nothing listens yet.
 
     Raises:
-        Error: the schema, or a parameter, is wrong.
+        Error: the schema or a parameter is wrong, or the settings do not fit the stored data.
     """
     name = config.database.name
     dictionary = load_startup_schema(config.resolve(config.database.schema_file))
     section, cluster = config.database, config.cluster
+    node_id, is_named = None if cluster is None else cluster.nodeId, section.state_dir is not None
+    refuse_ignored_data(_state_folder(config), node_id, is_disk=section.is_disk, is_named=is_named)
     open_it = open_durable if section.is_disk else open_in_memory
     budget = None if section.memory is None else budget_bytes(section.memory)
     archive = None if config.archive is None else config.archive.parameters(config.resolve)
@@ -357,6 +360,11 @@ def open_configured(config: NodeConfig, notify: Callable[[int, NodeInfo], None] 
             database.engine.history.release(ARCHIVE)
     database.start_archive(archive)
     return database
+
+
+def _state_folder(config: NodeConfig) -> Path:
+    section = config.database
+    return state_folder(section.name, None if section.state_dir is None else config.resolve(section.state_dir))
 
 
 def allow_clients(wanted: int) -> int:

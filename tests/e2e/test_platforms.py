@@ -38,6 +38,14 @@ def test_embedded_use(hidden, rows):
     assert (done.stderr, done.stdout) == ("", f"{rows} rows\n")
 
 
+@pytest.mark.parametrize("command", ["serve ./data --port 0 --until-eof", "demo", "shell exdb:///shared"])
+def test_a_command_that_needs_unix_points_to_the_image(command):
+    done = run("windows", "-m", "exdbsql", *command.split())
+    assert done.returncode and "Traceback" not in done.stderr
+    assert "needs Linux or macOS" in done.stderr and "docs/guide/containers.md" in done.stderr
+    assert not Path("data").exists()
+
+
 def test_each_request_for_the_disk_says_what_to_do(monkeypatch):
     requests = [
         "CREATE TABLE d (n int) WITH (storage = disk)",
