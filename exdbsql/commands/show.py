@@ -384,7 +384,9 @@ def _may_write(calls: NodeCalls, state: str, *, has_quorum: bool) -> str:
         return "on this node alone"
     if calls.replication.confined:
         return "no: this node is a confined site"
-    return "yes" if has_quorum and state == "ready" and calls.replication.node.health() != STALLED else "no"
+    node = calls.replication.node
+    is_serving = state == "ready" or (state == "stopping" and node.is_draining)
+    return "yes" if has_quorum and is_serving and node.health() != STALLED else "no"
 
 
 def _unshipped(session: ClusterSession) -> Answer:
