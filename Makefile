@@ -15,7 +15,7 @@ PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --
 export PYTHONDONTWRITEBYTECODE :=
 export PYTHONPYCACHEPREFIX := $(abspath $(VENV))/pycache
 
-.PHONY: demo docs check test lint types layers unit test-slow test-simulator test-disk test-matrix test-threads install-clients test-clients test-postgresql-18 test-object-store test-debezium test-applications test-integrations conformance compiled test-compiled soak bench bench-compare bench-cluster clean help
+.PHONY: demo docs check test lint types layers unit test-slow test-simulator test-disk test-matrix test-threads install-clients test-clients test-postgresql-18 test-object-store test-debezium test-containers test-applications test-integrations conformance compiled test-compiled soak bench bench-compare bench-cluster clean help
 
 help:
 	@echo "make demo           start three nodes and show SQL, replication, SCATTER and GATHER"
@@ -30,6 +30,7 @@ help:
 	@echo "make test-clients   run PostgreSQL's clients against three nodes; needs psql, pgbench, npm, Java and JDBC"
 	@echo "make test-object-store  test backups and archives on an S3 server; needs root, rclone and PostgreSQL"
 	@echo "make test-debezium  follow three nodes with Debezium through restarts and an upgrade; needs root, a JDK and pgbench"
+	@echo "make test-containers  run the Dockerfile, the Compose file and the Helm chart in namespaces; needs root"
 	@echo "make test-applications  install third-party applications and run them on three nodes; APPLICATIONS selects some"
 	@echo "make test-integrations  test Dask, Arrow, pandas, polars and the status page; needs Chromium and promtool"
 	@echo "make conformance    run Django's, SQLAlchemy's, psycopg2's and PostgreSQL's own test suites (docs/reference/conformance.md)"
@@ -136,6 +137,14 @@ $(VENV)/debezium: | $(INSTALLED)
 test-debezium: $(VENV)/debezium
 	unshare --net sh -c 'ip link set lo up && $(BIN)/python -m pytest -q tests/debezium'
 
+$(VENV)/containers: | $(INSTALLED)
+	@$(PIP_INSTALL) --target $@ 'django>=5.2,<5.3' 'psycopg-pool>=3.2'
+
+# The PID namespace ends every container with the tests.
+test-containers: $(VENV)/containers
+	PYTHONPATH=$(abspath $<) unshare --net --pid --fork --kill-child --mount-proc \
+		sh -c 'ip link set lo up && $(BIN)/python -m pytest -q $(PYTEST_OPTIONS) tests/containers'
+
 test-applications: $(INSTALLED)
 	$(BIN)/python -m tests.applications $(APPLICATIONS)
 
@@ -154,6 +163,7 @@ soak: $(INSTALLED)
 	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m "slow or soak"
 	test -z "$$EXDBSQL_POSTGRESQL" || $(MAKE) test-matrix
 	if command -v javac && command -v pgbench && unshare --net true; then $(MAKE) test-debezium; fi
+	if command -v kube-apiserver && unshare --net true; then $(MAKE) test-containers PYTEST_OPTIONS='-s -m soak'; fi
 	$(BIN)/python -m tests.soak
 
 bench: $(INSTALLED)

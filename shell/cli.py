@@ -21,6 +21,7 @@ from exdbsql.shell.render.settings import FORMATS
 from exdbsql.shell.subcommands.backup import backup, restore, salvage, verify
 from exdbsql.shell.subcommands.confine import confine
 from exdbsql.shell.subcommands.dump import dump
+from exdbsql.shell.subcommands.entrypoint import entrypoint
 from exdbsql.shell.subcommands.exits import or_exit
 from exdbsql.shell.subcommands.history import history
 from exdbsql.shell.subcommands.importing import import_
@@ -35,7 +36,7 @@ if TYPE_CHECKING:
 
 
 @click.group(
-    commands=[init, confine, status, backup, history, restore, verify, salvage, dump, import_],
+    commands=[init, confine, status, backup, history, restore, verify, salvage, dump, import_, entrypoint],
     context_settings={"help_option_names": ["-h", "--help"]},
 )
 @click.version_option(version("exdbsql"), prog_name="exdbsql", message="%(prog)s %(version)s")

@@ -34,7 +34,7 @@ import hang_watchdog
 import loopback
 
 # These tests need other programs, and run only if the command line names them.
-collect_ignore = ["clients", "debezium", "integrations", "object_store"]
+collect_ignore = ["clients", "containers", "debezium", "integrations", "object_store"]
 
 # Without keys, the client of an object store asks a metadata address. It loads only where no packet can leave.
 if [name for _, name in socket.if_nameindex()] != ["lo"]:

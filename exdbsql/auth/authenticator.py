@@ -1,7 +1,7 @@
 """Decides who needs a password, and checks passwords.
 
-A protocol calls `check_encryption`, then `trusted_role`. If that returns None, it runs a `PasswordAttempt`, or calls
-`check_password` if its clients send the password itself.
+A protocol calls `check_encryption` and `check_initialized`, then `trusted_role`. If that returns None, it runs a
+`PasswordAttempt`, or calls `check_password` if its clients send the password itself.
 
 A user who cannot log in gets a mock verifier with a stable salt. The exchange then takes the same steps and ends with
 the same error as for a wrong password. Only the log names the cause.
@@ -35,6 +35,8 @@ FAILURES_PER_USER: Final = 10
 USER_INTERVAL_S: Final = 5.0
 FAILURES_PER_SOURCE: Final = 100
 SOURCE_INTERVAL_S: Final = 0.5
+INITDB_ROLE: Final = "exdbsql_initdb"
+"""This role exists while the scripts of a container are unfinished (:mod:`exdbsql.daemon.initdb`)."""
 _SHOWN_NAME_LENGTH: Final = 128
 
 
@@ -64,7 +66,11 @@ class AuthPolicy:
 
 
 class Authenticator:
-    """Applies a policy to the current roles, which `access` returns. Its methods may be called from any thread."""
+    """Applies a policy to the current roles, which `access` returns. Its methods may be called from any thread.
+
+    Attributes:
+        is_initializing: whether the node has yet to prepare its database.
+    """
 
     def __init__(
         self,
@@ -74,6 +80,7 @@ class Authenticator:
         keyring: Keyring | None = None,
     ) -> None:
         self.policy = policy
+        self.is_initializing = False
         self.pending = PendingConnections(policy.max_pending)
         self._access = access
         self._keyring = keyring or Keyring()
@@ -90,6 +97,16 @@ class Authenticator:
         """Raise OperationalError 28000 if the client must use TLS and does not."""
         if self.policy.require_ssl and not is_encrypted and not peer.is_local:
             raise self.refusal(peer, user, "the node accepts only TLS connections", "Connect with sslmode=verify-full.")
+
+    def check_initialized(self, peer: Peer) -> None:
+        """Raise OperationalError 57P03 unless the database is initialized or the client is local, as its scripts are."""
+        if not peer.is_local and (self.is_initializing or INITDB_ROLE in self._access().roles):
+            raise OperationalError(
+                "the database is not initialized yet",
+                sqlstate=states.CANNOT_CONNECT_NOW,
+                retryable=True,
+                hint="The server's log shows what it waits for, or which script has failed.",
+            )
 
     def trusted_role(self, peer: Peer, user: str | None, *, has_password: bool = False) -> str | None:
         """The role of a client that needs no password, or None if it needs one.

@@ -137,6 +137,7 @@ class Login(asyncio.Protocol):
         if self._refusal is not None:
             raise self._refusal
         self._authenticator.check_encryption(self.peer, user, is_encrypted=isinstance(self.transport, TlsTransport))
+        self._authenticator.check_initialized(self.peer)
         yield from self._wait_for_roles(user)
         database = self.service.database
         self._is_provisional = (

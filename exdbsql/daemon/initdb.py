@@ -1,0 +1,128 @@
+"""Creates the superuser and the database of a container, and runs its scripts, once for the whole cluster.
+
+1. The state is in the replicated dictionary. A database is *new* until its first DDL, *unfinished* while it has the
+   role `INITDB_ROLE`, and otherwise *initialized*. A restored database is therefore initialized, and no object remains.
+2. The first DDL creates that role and the last one drops it, so the state never goes back. A node that sees an
+   initialized database in its own copy needs no quorum.
+3. Any other node competes for an advisory lock. The holder catches up and reads the state again.
+4. Scripts are not atomic, so the holder empties an unfinished database and begins again. That loses only the work of
+   scripts, because no server admits remote clients to an unfinished database (:mod:`exdbsql.auth.authenticator`).
+5. The session that holds the lock drops the role, so a node that has lost the lock cannot finish (R16).
+"""
+
+import os
+import time
+from contextlib import closing, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final
+
+from exdbsql.auth.authenticator import INITDB_ROLE
+from exdbsql.common.address import Address
+from exdbsql.daemon.initdb_scripts import run_scripts
+from exdbsql.daemon.ports import LOOPBACK
+from exdbsql.daemon.serve import NodeProcess
+from exdbsql.engine.durability import progress
+from exdbsql.schema.credentials.passwords import make_verifier
+from exdbsql.schema.errors import Error
+from exdbsql.schema.lexer.identifiers import quote_name, quote_text
+from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.session.session import Session
+
+_LOCK: Final = int.from_bytes(b"initdb.d")
+_RETRY_S: Final = 0.2
+
+
+@dataclass(frozen=True, slots=True)
+class Account:
+    """The superuser of a new database, and the database in which its scripts start."""
+
+    user: str
+    password: str = field(repr=False)
+    database: str
+
+
+class Initdb:
+    """One node's part in the initialization."""
+
+    def __init__(self, node: NodeProcess, account: Account, scripts: Path) -> None:
+        self._database, self._service = node.database, node.service
+        self._account = account
+        self._scripts = scripts
+
+    def run(self) -> None:
+        """Return when this node or another has initialized the database. Raises the error of this node's attempt."""
+        while not self._is_initialized:
+            with closing(self._database.open_session("")) as session:
+                session.autocommit = True
+                if self._try_lock(session) and not self._is_initialized:
+                    self._initialize(session)
+                    return
+            time.sleep(_RETRY_S)
+        progress.log.info("the database is already initialized; POSTGRES_USER, POSTGRES_DB and scripts are skipped")
+
+    @property
+    def _is_initialized(self) -> bool:
+        dictionary = self._database.dictionary
+        return dictionary.version > 0 and INITDB_ROLE not in dictionary.access.roles
+
+    def _try_lock(self, session: Session) -> bool:
+        with suppress(Error):  # The node may have no cluster or no quorum yet.
+            self._database.catch_up()
+            if session.execute(f"SELECT pg_try_advisory_lock({_LOCK})").rows[0][0]:
+                self._database.catch_up()
+                return True
+        return False
+
+    def _initialize(self, session: Session) -> None:
+        if INITDB_ROLE in self._database.dictionary.access.roles:
+            progress.log.info("the last initialization failed or was interrupted; dropping what it has created")
+            _empty(session)
+        else:
+            session.execute(f"CREATE ROLE {INITDB_ROLE}")
+        self._create_account(session)
+        run_scripts(self._scripts, self._environment(), check=lambda: session.execute("SELECT 1"))
+        session.execute(f"DROP ROLE {INITDB_ROLE}")
+        progress.log.info("the database is initialized")
+
+    def _create_account(self, session: Session) -> None:
+        account = self._account
+        verb, user = "ALTER" if account.user == SUPERUSER else "CREATE", quote_name(account.user)
+        attributes = "SUPERUSER CREATEDB CREATEROLE REPLICATION BYPASSRLS LOGIN"
+        session.execute(f"{verb} ROLE {user} {attributes} PASSWORD {quote_text(make_verifier(account.password))}")
+        if quote_name(account.database) not in _names(session, "SELECT datname FROM pg_database"):
+            session.execute(f"CREATE DATABASE {quote_name(account.database)} OWNER {user}")
+
+    def _environment(self) -> dict[str, str]:
+        account, address = self._account, self._service.address
+        assert isinstance(address, Address)
+        return os.environ | {
+            "POSTGRES_USER": account.user,
+            "POSTGRES_PASSWORD": account.password,
+            "POSTGRES_DB": account.database,
+            "PGUSER": account.user,
+            "PGPASSWORD": account.password,
+            "PGDATABASE": account.database,
+            "PGHOST": {"0.0.0.0": LOOPBACK, "::": "::1"}.get(address.host, address.host),
+            "PGPORT": str(address.port),
+            "PGSSLMODE": "disable",
+        }
+
+
+def _empty(session: Session) -> None:
+    """Drop what scripts can have created, except for `INITDB_ROLE`. The default database cannot be dropped."""
+    for name in _names(session, "SELECT datname FROM pg_database WHERE datallowconn AND datname <> current_database()"):
+        session.execute(f"DROP DATABASE {name} WITH (FORCE)")
+    for name in _names(session, "SELECT nspname FROM pg_namespace WHERE nspname !~ '^(pg_|information_schema$)'"):
+        session.execute(f"DROP SCHEMA {name} CASCADE")
+    session.execute("CREATE SCHEMA public AUTHORIZATION pg_database_owner")
+    for name in _names(session, "SELECT pubname FROM pg_publication"):
+        session.execute(f"DROP PUBLICATION {name}")
+    session.execute("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots")
+    if roles := _names(session, f"SELECT rolname FROM pg_roles WHERE oid >= 16384 AND rolname <> '{INITDB_ROLE}'"):
+        session.execute(f"DROP OWNED BY {', '.join(roles)} CASCADE")
+        session.execute(f"DROP ROLE {', '.join(roles)}")
+
+
+def _names(session: Session, query: str) -> list[str]:
+    return [quote_name(name) for (name,) in session.execute(query).rows]
