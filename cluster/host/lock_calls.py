@@ -1,18 +1,21 @@
 """The cluster-wide locks as threads and fibers use them. Each call is work for the node's event loop."""
 
 from collections.abc import Callable, Sequence
-from typing import cast
+from typing import Any, Final, cast
 
 from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.host.listener import Listener
 from exdbsql.cluster.locks.client import CommitLocks, LockClient, SequenceCall
-from exdbsql.cluster.locks.table import LockInfo, LockRequest, Owner
+from exdbsql.cluster.locks.table import LockInfo, LockRequest, LockWait, Owner
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.threads.request_queue import Call, Request
 
+WAITS_PER_TURN: Final = 16
+"""The waits that one turn of the event loop lists. The cost of each grows with the number of waiting requests."""
+
 
 class LockCalls:
-    """Only `listing` blocks."""
+    """Only `listing` and `waits` block."""
 
     def __init__(self, listener: Listener, require_quorum: Callable[[], None], weak: WeakLocks) -> None:
         self.weak = weak
@@ -73,10 +76,28 @@ class LockCalls:
         holder = self.weak.holders.get(commit.owner)
         self._put(None, LockClient.keep_in_doubt, commit, () if holder is None else holder.unregistered())
 
-    def listing(self) -> list[LockInfo]:
+    def listing(self, is_brief: bool = False, check: Callable[[], None] | None = None) -> list[LockInfo]:
         """The cluster-wide locks that this node's sessions hold or await."""
-        found = self._listener.call("listing locks", lambda call: call.settle(self.client.listing()))
+        found = self._listener.call(
+            "listing locks", lambda call: call.settle(self.client.listing(is_brief)), check=check
+        )
         return cast(list[LockInfo], found) if isinstance(found, list) else []
+
+    def waits(self, check: Callable[[], None]) -> tuple[int, list[LockWait]]:
+        """The term in which this node serves the cluster's locks or 0, and the waits in its lock table."""
+        service = self._listener.runtime.locks.service
+        server, epoch, waits = service.server, service.epoch, list[LockWait]()
+        if server is None or epoch is None:
+            return 0, waits
+
+        def read(method: Callable[..., object], *arguments: object) -> list[Any]:
+            found = self._listener.call("listing waits", lambda call: call.settle(method(*arguments)), check=check)
+            return found if isinstance(found, list) else []
+
+        owners = read(server.table.waiters)
+        for start in range(0, len(owners), WAITS_PER_TURN):
+            waits += read(server.table.waits, owners[start : start + WAITS_PER_TURN])
+        return epoch[0], waits
 
     def _run(self, call: Request | None, method: Callable[..., object], *arguments: object) -> None:
         """Call a method of the client now if the caller is in the event loop and no earlier call waits, or queue it."""

@@ -55,7 +55,7 @@ from exdbsql.cluster.replica.reports import (
 from exdbsql.cluster.replica.status import ReplicaStatus
 from exdbsql.cluster.state_machine import ExchangeStore, SequenceStore, StateMachine
 from exdbsql.cluster.threads.fibers import Fibers
-from exdbsql.cluster.threads.request_queue import Request, Submission
+from exdbsql.cluster.threads.request_queue import Call, Request, Submission
 from exdbsql.cluster.threads.waits import Wait, wait_checking
 from exdbsql.cluster.transport.wire import FRAME_LIMIT
 from exdbsql.schema import sqlstate
@@ -437,8 +437,8 @@ class ClusterNode:
         self._listener.put(request)
         return request
 
-    def send_to_peer(self, node_id: int, arguments: list[object]) -> Request:
-        """Send a request to the service of any node without waiting. The result is its reply or an error."""
+    def send_to_peer(self, node_id: int, arguments: list[object], level: int = 0) -> Request:
+        """Send a request to the service of a node of a feature level, without waiting. The result may be an error."""
 
         def send(request: Request) -> None:
             if node_id == self.node_id and (service := self._runtime.peer_calls.service) is not None:
@@ -447,12 +447,18 @@ class ClusterNode:
                 request.settle(
                     ClusterError(f"node {self.node_id if self.params.confined else node_id} is a confined site")
                 )
+            elif self._runtime.levels.below(level, [node_id]):
+                request.settle(ClusterError(f"node {node_id} runs an older version"))
             else:
                 self._runtime.peer_calls.call(node_id, arguments, request.settle)
 
         request = Request(send)
         self._listener.put(request)
         return request
+
+    def settle_in_listener(self, call: Call, result: object) -> None:
+        """Settle the call that a PeerService has returned, from any thread."""
+        self._listener.put(Request(lambda _: call.settle(result)))
 
     @property
     def feature_level(self) -> int:

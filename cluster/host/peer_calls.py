@@ -6,8 +6,10 @@ result, error message or None]``.
 
 import itertools
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final, Protocol
 
+from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.cluster.transport.frames import PEER_CALL, PEER_REPLY
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.errors import ClusterError, Error, ProtocolError
@@ -21,7 +23,7 @@ class PeerService(Protocol):
     """Answers the requests of other nodes in the listener thread."""
 
     def answer(self, node_id: int, arguments: list[Any]) -> Any:
-        """Return the result without waiting, or raise an Error."""
+        """Return the result without waiting, or raise an Error. A returned Call gets either later, in the listener."""
 
     def peer_lost(self, node_id: int) -> None:
         """Release what is held for a node."""
@@ -56,18 +58,31 @@ class PeerCalls:
         match frame:
             case [kind, int(number), [str(name), *arguments]] if kind == PEER_CALL and name in self.handlers:
                 self.handlers[name](arguments)
-                self._send_bulk(node_id, [PEER_REPLY, number, _LANE, None, None])
+                self._reply(node_id, number, None)
             case [kind, int(number), [*arguments]] if kind == PEER_CALL and self.service is not None:
                 try:
-                    outcome = [self.service.answer(node_id, arguments), None]
+                    answer = self.service.answer(node_id, arguments)
                 except Error as error:
-                    outcome = [None, error.message]
-                self._send_bulk(node_id, [PEER_REPLY, number, _LANE, *outcome])
+                    answer = error
+                if isinstance(answer, Call):
+                    answer.watcher = partial(self._reply_later, node_id, number, answer, pending)
+                else:
+                    self._reply(node_id, number, answer)
             case [kind, int(number), _, result, problem] if kind == PEER_REPLY:
                 if (settle := pending.pop(number, None)) is not None:
                     settle(result if problem is None else ClusterError(f"node {node_id}: {problem}"))
             case _:
                 raise ProtocolError("invalid request or reply from a peer")
+
+    def _reply(self, node_id: int, number: int, answer: object) -> None:
+        outcome = [None, answer.message] if isinstance(answer, Error) else [answer, None]
+        self._send_bulk(node_id, [PEER_REPLY, number, _LANE, *outcome])
+
+    def _reply_later(self, node_id: int, number: int, call: Call, pending: object) -> None:
+        """Reply unless the connection has ended. A restarted node uses the number for another request."""
+        call.watcher = None
+        if self._pending.get(node_id) is pending:
+            self._reply(node_id, number, call.result)
 
     def peer_lost(self, node_id: int) -> None:
         """Fail the requests to a node whose connection has ended."""

@@ -280,12 +280,12 @@ class LockClient:
             if keys
         ]
 
-    def listing(self) -> list[LockInfo]:
+    def listing(self, is_brief: bool = False) -> list[LockInfo]:
         """The locks that this node's sessions hold or await, except granted leases."""
         awaited = (
             request for _, requests in (*self._pending.values(), *self._unapplied.values()) for request in requests
         )
-        return describe(self._held_locks(), granted=True) + describe(awaited, granted=False)
+        return describe(self._held_locks(), awaited, is_brief)
 
     def connect(self, epoch: Epoch) -> None:
         """Send the held locks and the pending requests to a new server."""

@@ -29,6 +29,7 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.cluster.locks.overlap import ALL, OverlappingKeys
 from exdbsql.schema.isolation.lock_modes import (
+    ADVISORY,
     AWAIT_WRITERS,
     CONFLICTS,
     EXCLUSION,
@@ -182,6 +183,15 @@ class LockInfo(NamedTuple):
     mode: int
     for_session: bool
     granted: bool
+
+
+class LockWait(NamedTuple):
+    """A waiting request, the owners and modes of the locks that delay it, and the owners that wait ahead of it."""
+
+    owner: Owner
+    space: Space
+    holders: list[tuple[Owner, int]]
+    ahead: list[Owner]
 
 
 class LockTable:
@@ -388,6 +398,20 @@ class LockTable:
             return []
         return [hold[0] for hold in self._holders(request)] + [other.owner for other in self._ahead(request)]
 
+    def waiters(self) -> list[Owner]:
+        """The owners whose requests wait."""
+        return list(self._waiting)
+
+    def waits(self, owners: Iterable[Owner]) -> list[LockWait]:
+        """What delays these owners, unless they await only the return of a loan for NOWAIT or SKIP LOCKED."""
+        return [
+            LockWait(
+                one.owner, one.space, [hold[:2] for hold in self._holders(one)], [o.owner for o in self._ahead(one)]
+            )
+            for one in map(self._waiting.get, owners)
+            if one is not None and one.waits
+        ]
+
     def _is_needed(self, guard: Space) -> bool:
         """Whether a held or awaited lock depends on a guard."""
         is_of_key = isinstance(guard[0], tuple)
@@ -418,9 +442,9 @@ class LockTable:
         """The space, mode and keys of each lock of an owner."""
         return ((space, hold[1], self._held[space][hold]) for space, hold in self._owned.get(owner, ()))
 
-    def listing(self) -> list[LockInfo]:
-        """All held locks, then the awaited ones in arrival order."""
-        return describe(self.held(), granted=True) + describe(self._waiting.values(), granted=False)
+    def listing(self, is_brief: bool = False) -> list[LockInfo]:
+        """All held locks, then the awaited ones in arrival order. See `describe`."""
+        return describe(self.held(), self._waiting.values(), is_brief)
 
     def _drop(self, space: Space, hold: Hold) -> None:
         holds, owned = self._held.get(space, {}), self._owned[hold[0]]
@@ -591,6 +615,18 @@ class LockTable:
         return []
 
 
-def describe(requests: Iterable[LockRequest], *, granted: bool) -> list[LockInfo]:
-    """One entry for each key of the requests."""
-    return [LockInfo(r.owner, r.space, key, r.mode, r.for_session, granted) for r in requests for key in r.keys]
+def has_listed_keys(space: Space) -> bool:
+    """Whether a brief listing has each key of a space."""
+    return space == RELATIONS or space[0] == ADVISORY
+
+
+def describe(
+    held: Iterable[LockRequest], awaited: Iterable[LockRequest] = (), is_brief: bool = False
+) -> list[LockInfo]:
+    """One entry for each key. A brief listing has one for all rows or names of a request, with their number as the key."""
+    return [
+        LockInfo(r.owner, r.space, key, r.mode, r.for_session, granted)
+        for requests, granted in ((held, True), (awaited, False))
+        for r in requests
+        for key in (r.keys if not is_brief or has_listed_keys(r.space) else [len(r.keys) - (ALL in r.keys)])
+    ]

@@ -130,6 +130,7 @@ class NodeProcess:
             self.database.replication.node.reads.expects_listen = True
         self._schedules = list(_schedules(config, self.database))
         self.database.statistics.log_min_duration_ms = config.log.min_duration_statement
+        self.database.activity.scope = config.sql.activity_scope
         self.service = SqlService(
             self.database,
             parse_address(config.sql.listen, lowest_port=0),

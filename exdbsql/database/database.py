@@ -7,6 +7,7 @@ without network access.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from contextlib import closing
 from contextvars import copy_context
 from functools import partial
@@ -41,8 +42,10 @@ from exdbsql.session.databases import CLOSE_WAIT_S
 from exdbsql.session.group_commit import GroupCommit
 from exdbsql.session.limits.watchdog import Watchdog
 from exdbsql.session.locking.lock_manager import LockManager
+from exdbsql.session.pids import Pids
 from exdbsql.session.session import Session
 from exdbsql.session.system.activity import Activity
+from exdbsql.session.system.node_activity import NodeActivity
 from exdbsql.session.system.setting_functions import SettingFunctions
 
 if TYPE_CHECKING:
@@ -74,6 +77,7 @@ class Database:
         group_commit: flushes the storage of a standalone database, or None.
         backups: the running backups, and the status of scheduled ones.
         system_keeper: assigns and aborts transaction IDs.
+        activity: reports and signals the sessions.
     """
 
     def __init__(
@@ -104,7 +108,9 @@ class Database:
         if self.group_commit is not None:
             self.system_keeper.slots.flush = partial(self.group_commit.settle, wait=True, own_bytes=0)
         self.slot_users: dict[Session, SessionSlots] = {}
-        self._sessions: set[Session] = set()
+        self.pids = Pids[Session](self.node_id or 0)
+        self.activity = NodeActivity(self)
+        self._sessions = self.pids.sessions.values()
         engine.on_database_removed = partial(_end_sessions, self._sessions)
         engine.has_other_writers = partial(_has_other_writers, self._sessions, replication is not None)
         reclaimer = Reclaimer(engine, self._release_stale_plans)
@@ -152,11 +158,14 @@ class Database:
             InterfaceError: the database is closed.
         """
         session = Session(self)
-        session.block.given_values.settings = SettingFunctions(session.settings, session.block, Activity(session, self))
+        activity = Activity(session, self, self.activity)
+        session.block.given_values.settings = SettingFunctions(session.settings, session.block, activity)
+        if self.activity.scope != "node":
+            session.settings.set_defaults({"activity_scope": self.activity.scope})
         with self._lock:
             if self._closed:
                 raise InterfaceError(f"the database {self.name} is closed", sqlstate="08003", hint=hint_after_fork())
-            self._sessions.add(session)
+            self.pids.sessions[session.pid] = session
         return session if database is None else self._log_in(session, database)
 
     @staticmethod
@@ -196,7 +205,7 @@ class Database:
         if (slots := self.slot_users.pop(session, None)) is not None:
             slots.close()
         with self._lock:
-            self._sessions.discard(session)
+            self.pids.sessions.pop(session.pid, None)
 
     def _release_stale_plans(self) -> None:
         """Release the plans of dropped tables and indexes, also those of idle sessions with private plans."""
@@ -378,6 +387,7 @@ class Database:
             session.end(deadline - monotonic())
         if self.replication is not None:
             self.replication.close()
+            self.replication.peer_sessions.close()
         self.certificates.close()
         self.system_keeper.close()
         if self._archiver is not None:
@@ -407,11 +417,11 @@ class Database:
         self.close()
 
 
-def _has_other_writers(sessions: set[Session], is_member: bool) -> bool:
+def _has_other_writers(sessions: Collection[Session], is_member: bool) -> bool:
     return is_member or len(sessions) > 1
 
 
-def _end_sessions(sessions: set[Session], name: str) -> None:
+def _end_sessions(sessions: Collection[Session], name: str) -> None:
     """End the sessions in a database that another node dropped or renamed."""
     for session in list(sessions):
         if session.path.database == name:

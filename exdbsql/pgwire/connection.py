@@ -24,17 +24,18 @@ class PostgresConnection(ScheduledConnection[bytes]):
         super().__init__(scheduler, session)
         self._output = Output(session, self._send_part)
         self._handler = MessageHandler(self._executor, self._output, frame_limit)
-        self._cancel_key = session.notifications.pid.to_bytes(4) + secrets.token_bytes(4)
+        self._cancel_key = session.pid.to_bytes(4) + secrets.token_bytes(4)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Complete the startup."""
         super().connection_made(transport)
         self._write(self._output.greeting(self._cancel_key))
         self._session.notifications.on_arrival = partial(self._scheduler.in_loop, self._send_notifications)
+        self._session.on_cancel_request = partial(self._scheduler.in_loop, self._cancel_with)
 
     def connection_lost(self, error: Exception | None) -> None:
         """Stop the notifications, and end the session."""
-        self._session.notifications.on_arrival = self._when_idle = None
+        self._session.notifications.on_arrival = self._session.on_cancel_request = self._when_idle = None
         super().connection_lost(error)
 
     data_received = ScheduledConnection._submit
@@ -62,7 +63,7 @@ class PostgresConnection(ScheduledConnection[bytes]):
         if self._handler.has_ended:
             self._close()
 
-    def cancel_with(self, key: bytes) -> None:
+    def _cancel_with(self, key: bytes) -> None:
         """Apply a CancelRequest if it has this connection's key. An idle connection is not affected."""
         if not secrets.compare_digest(key, self._cancel_key):
             return

@@ -67,6 +67,7 @@ from exdbsql.replication.node_local_writes import with_local_writes
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.notification_relay import NotificationRelay
 from exdbsql.replication.peer_builds import BuildService
+from exdbsql.replication.peer_sessions import PeerSessions
 from exdbsql.replication.quorum_space import quorum_shortage
 from exdbsql.replication.ranges.keeper import RangeKeeper
 from exdbsql.replication.rehearsals import Peers, rehearse_commit
@@ -174,7 +175,8 @@ class Replication:
         self._part_prefix = early_data.new_token_prefix(node_id)
         self._builds = BuildService(engine, self.log, lambda: self.node, self.log.backup_marks)
         self.history_copies = HistoryCopies(engine, lambda: self.node, LagService(lambda: self.node, self._builds))
-        self.sql_addresses = SqlAddresses(self.history_copies)
+        self.peer_sessions = PeerSessions(lambda: self.node, engine.supervisor, self.history_copies)
+        self.sql_addresses = SqlAddresses(self.peer_sessions)
         self._ranges: RangeKeeper | None = None
         engine.sequence_log = LoggedSequences(self.ask)
         engine.expects_staged = self.log.has_stages

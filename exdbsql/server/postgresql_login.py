@@ -1,7 +1,9 @@
 """The connection phase of PostgreSQL's protocol: TLS, the startup packet and SCRAM, or a CancelRequest."""
 
+import asyncio
 from collections.abc import Generator
-from typing import TYPE_CHECKING
+from functools import partial
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.auth.scram import MECHANISM
 from exdbsql.pgwire import backend, frontend
@@ -13,15 +15,15 @@ from exdbsql.schema.errors import NotSupportedError, OperationalError, ProtocolE
 if TYPE_CHECKING:
     from exdbsql.server.login import Login
 
+FORWARD_S: Final = 2.0
+"""How long the connection of a CancelRequest waits for the session's node."""
+
 
 def log_in(login: "Login") -> Generator[None, None, None]:
     """Run the connection phase. Each ``yield`` waits for more data, or for the cluster's roles."""
     code, data = yield from _negotiate_encryption(login)
     if code == frontend.CANCEL_REQUEST:
-        for link in list(login.service.links):
-            if isinstance(link, PostgresConnection):
-                link.cancel_with(data)
-        login.transport.close()
+        _cancel(login, data)
         return
     major, minor = divmod(code, 1 << 16)
     if major != 3:
@@ -47,6 +49,17 @@ def log_in(login: "Login") -> Generator[None, None, None]:
         session.close()
         raise
     login.admit(connection)
+
+
+def _cancel(login: "Login", key: bytes) -> None:
+    """Close only when the session has the request, because the client may then send its next statement."""
+    close = partial(login.service.in_loop, login.transport.close)
+    if (forwarded := login.service.database.activity.cancel_request(key)) is not None:
+        login.transport.pause_reading()
+        forwarded.watcher = close
+        asyncio.get_running_loop().call_later(FORWARD_S, close)
+    if forwarded is None or forwarded.done:
+        close()
 
 
 def _receive(login: "Login", *, is_password: bool = False) -> Generator[None, None, bytes]:

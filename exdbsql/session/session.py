@@ -4,13 +4,11 @@ Statements run through :mod:`.pipeline`. As in PostgreSQL, an error marks an ope
 raise 25P02 until ROLLBACK or ROLLBACK TO SAVEPOINT.
 """
 
-import itertools
-import os
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from math import inf
 from time import monotonic, perf_counter, sleep
-from typing import Any, Final, NamedTuple, Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol, TypeVar
 
 from exdbsql.commands.cluster_calls import NodeCalls
 from exdbsql.commands.configuration.setting_definitions import kilobytes, milliseconds
@@ -29,7 +27,7 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.system.slots import all_slots
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InterfaceError, OperationalError, ProgrammingError
-from exdbsql.schema.model.access import denied
+from exdbsql.schema.model.access import SUPERUSER, denied
 from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import Names, SearchPath
@@ -46,6 +44,7 @@ from exdbsql.session.limits.memory_budget import HISTORY_BYTES
 from exdbsql.session.limits.watchdog import Limits
 from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.owner import SessionOwner
+from exdbsql.session.pids import Pids
 from exdbsql.session.pipeline import Pipeline
 from exdbsql.session.plans import SessionPlans
 from exdbsql.session.routines.host import SessionHost
@@ -58,9 +57,6 @@ from exdbsql.session.transactions.transaction_block import TransactionBlock
 from exdbsql.session.utilities import Utilities
 
 T = TypeVar("T")
-
-_pids: Final = itertools.count(os.getpid() << 12)
-"""The offset makes it unlikely that the sessions of two nodes share an ID."""
 
 
 class Client(NamedTuple):
@@ -78,6 +74,7 @@ class Client(NamedTuple):
 class SessionRegistry(SessionOwner, Protocol):
     """A database with its open sessions. The parts of a session see only the `SessionOwner`."""
 
+    pids: Pids["Session"]
     slot_users: dict["Session", Any]
 
     def slots_of(self, session: "Session") -> Any:
@@ -100,6 +97,7 @@ class Session:
     """The :class:`~exdbsql.common.interface.SessionInterface` of a database in this process.
 
     Attributes:
+        on_cancel_request: receives the key of a CancelRequest for this session, in any thread.
         unnamed_portal: returns the statement of the protocol's unnamed portal, if there is one.
         notices: those that the client has not received yet.
         prepared: statements that PREPARE has given a name.
@@ -110,8 +108,9 @@ class Session:
     """
 
     def __init__(self, database: SessionRegistry) -> None:
-        self.pid, self.started = next(_pids) % (2**31 - 1) + 1, datetime.now(UTC)
+        self.pid, self.started = database.pids.next_free(), datetime.now(UTC)
         self.client: Client | None = None
+        self.on_cancel_request: Callable[[bytes], None] | None = None
         self.terminated_by: Error | None = None
         self.unnamed_portal: Callable[[], str | None] = lambda: None
         self.may_use_files = True
@@ -196,10 +195,13 @@ class Session:
         """The role that logged in, regardless of SET SESSION AUTHORIZATION, or "" if it was dropped."""
         return self.plans.authorization.login_name()
 
-    def require_signal(self, other: "Session", what: str) -> None:
-        """Raise 42501 unless the current role may interrupt `other`. `what` completes "permission denied to"."""
-        if not self.plans.authorization.may_signal(other.login_name):
-            raise denied(f'permission denied to {what} of role "{other.login_name}"')
+    def require_signal(self, login: str, what: str, *, is_superuser: bool = False) -> None:
+        """Raise 42501 unless the current role may interrupt a session. `what` completes "permission denied to".
+
+        `is_superuser` is the word of the session's node, which may have newer roles than this one.
+        """
+        if not self.plans.authorization.may_signal(SUPERUSER if is_superuser else login):
+            raise denied(f'permission denied to {what} of role "{login}"')
 
     def open_sibling(self, database: str) -> SessionInterface:
         """Open a superuser's session in another database of the same embedded engine."""
@@ -403,7 +405,7 @@ class Session:
         if isinstance(statement, DropDatabase) and statement.force:
             others = self._database.sessions_in(statement.name)
             for other in others:
-                self.require_signal(other, "end a session")
+                self.require_signal(other.login_name, "end a session")
             for other in others:
                 other.end(CLOSE_WAIT_S)
         require_unused(statement.name, self._database.sessions_in)

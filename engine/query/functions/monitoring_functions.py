@@ -65,15 +65,17 @@ FUNCTIONS: Final = [
     activity_function("exdb_segment_samples", (TEXT, BIGINT), (("key", BYTEA),), "segments.samples"),
     activity_function("exdb_status", (), JSON, "views.status"),
     activity_function("pg_backend_pid", (), INTEGER, "backend_pid", volatility="volatile"),
-    activity_function("pg_blocking_pids", (INTEGER,), array_of(INTEGER), "blocking_pids"),
-    activity_function("pg_cancel_backend", (INTEGER,), BOOLEAN, "cancel", volatility="volatile"),
+    activity_function("pg_blocking_pids", (INTEGER,), array_of(INTEGER), "scope.blocking_pids"),
+    activity_function("pg_cancel_backend", (INTEGER,), BOOLEAN, "scope.cancel", volatility="volatile"),
     activity_function("pg_export_snapshot", (), TEXT, "snapshots.export", volatility="volatile"),
-    activity_function("pg_isolation_test_session_is_blocked", (INTEGER, array_of(INTEGER)), BOOLEAN, "is_blocked_by"),
+    activity_function(
+        "pg_isolation_test_session_is_blocked", (INTEGER, array_of(INTEGER)), BOOLEAN, "scope.is_blocked_by"
+    ),
     activity_function("pg_postmaster_start_time", (), TIMESTAMPTZ, "views.start_time"),
-    activity_function("pg_stat_clear_snapshot", (), TEXT, "views.clear_snapshot"),
+    activity_function("pg_stat_clear_snapshot", (), TEXT, "scope.clear_snapshot"),
     *(activity_function("pg_stat_statements_reset", (BIGINT,) * n, TEXT, "views.reset_statements") for n in range(4)),
     *(
-        activity_function("pg_terminate_backend", args, BOOLEAN, "terminate")
+        activity_function("pg_terminate_backend", args, BOOLEAN, "scope.terminate")
         for args in ((INTEGER,), (INTEGER, BIGINT))
     ),
 ]

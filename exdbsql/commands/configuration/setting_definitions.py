@@ -112,6 +112,7 @@ _COMMIT_SYNONYMS: Final = {
     "remote_apply": "all",
 }
 _HONOURED: Final = {
+    "activity_scope": enum("node", "cluster", "node"),
     "application_name": text(""),
     "bytea_output": enum("hex", "escape", "hex"),
     "client_encoding": text("UTF8", _encoding),

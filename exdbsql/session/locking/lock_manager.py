@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Hashable, Iterator, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import count
 from math import inf
 from time import monotonic
 from typing import TYPE_CHECKING, Final, Protocol
 
-from exdbsql.cluster.locks.table import WAITING, LockInfo, LockRequest, LockTable, Owner, Space, describe
+from exdbsql.cluster.locks.table import WAITING, LockInfo, LockRequest, LockTable, LockWait, Owner, Space, describe
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.schema.isolation.lock_modes import COMMIT_REPLACE, RELATIONS, STRONG
@@ -114,10 +114,20 @@ class LocalLocks:
         with self.mutex:
             return self._table.blockers(owner)
 
-    def listing(self) -> list[LockInfo]:
+    def listing(self, is_brief: bool = False) -> list[LockInfo]:
         """The held and awaited locks."""
         with self.mutex:
-            return self._table.listing()
+            return self._table.listing(is_brief)
+
+    def waits(self) -> list[LockWait]:
+        """See :meth:`LockTable.waits`. Other sessions can take the mutex between two waits."""
+        with self.mutex:
+            owners = self._table.waiters()
+        waits = []
+        for owner in owners:
+            with self.mutex:
+                waits += self._table.waits([owner])
+        return waits
 
 
 class LockManager:
@@ -183,11 +193,15 @@ class LockManager:
             return {*self.local.guarded, *spaces}
         return spaces
 
-    def listing(self) -> list[LockInfo]:
+    def listing(self, is_brief: bool = False, check: Callable[[], None] | None = None) -> list[LockInfo]:
         """The locks that this node's sessions hold or await."""
         cluster = self.cluster
         holders = list(self.weak.holders.values())
         weak = [
             LockRequest(one.owner, RELATIONS, {table}, mode) for one in holders for table, mode in one.unregistered()
         ]
-        return describe(weak, granted=True) + self.local.listing() + ([] if cluster is None else cluster.listing())
+        return (
+            describe(weak)
+            + self.local.listing(is_brief)
+            + ([] if cluster is None else cluster.listing(is_brief, check))
+        )

@@ -1,14 +1,16 @@
 """Implements ``pg_locks`` and ``pg_blocking_pids`` for the sessions of one node."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, datetime
-from typing import Final
+from typing import Final, NamedTuple
 
 from exdbsql.cluster.locks.overlap import ALL
-from exdbsql.cluster.locks.table import LockInfo, LockRequest, Space
+from exdbsql.cluster.locks.table import LockInfo, LockRequest, Owner, Space
 from exdbsql.schema.catalogs.declarations import CATALOGS
 from exdbsql.schema.isolation import lock_modes as modes
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.session.session import Session, SessionRegistry
 
 _ROW_MODES: Final = {modes.KEY_SHARE: "AccessShareLock", modes.SHARED: "ShareLock", modes.PROBE: "ShareLock"}
@@ -21,43 +23,86 @@ def lock_type(space: Space) -> str:
     return "object" if space == modes.CATALOG else str(space[0])
 
 
+class Locker(NamedTuple):
+    """What ``pg_locks`` shows of a session.
+
+    Attributes:
+        database: the OID of its database.
+        transaction: a number that tells its transaction from its other ones.
+        waits_since: the Unix time at which it began to wait for a lock, or None.
+    """
+
+    pid: int
+    database: int
+    transaction: int
+    transaction_id: int | None
+    waits_since: float | None
+
+    def columns(self) -> dict[str, object]:
+        """The columns that identify its transaction."""
+        return {"pid": self.pid, "virtualtransaction": f"{self.pid}/{self.transaction}", "fastpath": False}
+
+
+def lockers_of(database: SessionRegistry) -> dict[Owner, Locker]:
+    """The sessions of this node."""
+    dictionary = database.engine.dictionary
+    return {session.coordination.owner: _locker(session, dictionary) for session in database.sessions()}
+
+
+def _locker(session: Session, dictionary: Dictionary) -> Locker:
+    database, awaited = dictionary.oid_of.database(session.coordination.database_name), session.coordination.awaited
+    number = int(session.block.started * 1_000_000) % 2**32
+    return Locker(session.pid, database, number, transaction_id(session), None if awaited is None else awaited[1])
+
+
 def lock_status(database: SessionRegistry, reader: Session) -> list[dict[str, object]]:
-    """One row for each held or awaited lock.
+    """The rows of ``pg_locks`` for this node.
 
     The row locks of a session appear once per table and mode. An awaited row appears separately, with a number in
-    `page` that its holders and waiters share. Tools expect at least the reader's lock on ``pg_locks`` itself.
+    `page` that its holders and waiters share.
     """
-    sessions = {session.coordination.owner: session for session in database.sessions()}
+    sessions = {session.coordination.owner for session in database.sessions()}
     locks = [lock for lock in database.locks.listing() if lock.owner in sessions]
     whole = {lock.space for lock in locks if lock.key is ALL}
     pages = {
         (lock.space, ALL if lock.space in whole else lock.key): number
         for number, lock in enumerate(lock for lock in locks if not lock.granted)
     }
-    distinct: dict[LockInfo, None] = {}
+    distinct: dict[tuple[LockInfo, int | None], None] = {}
     for lock in locks:
         if lock_type(lock.space) != "tuple":
-            distinct[lock._replace(for_session=False)] = None
+            distinct[lock, None] = None
         elif (
             page := pages.get((lock.space, ALL if lock.space in whole else lock.key))
         ) is not None or lock.key is not ALL:
-            distinct[lock._replace(key=page)] = None
+            distinct[lock._replace(key=None), page] = None
+    return lock_rows(database, lockers_of(database), distinct, reader)
+
+
+def lock_rows(
+    database: SessionRegistry,
+    lockers: Mapping[Owner, Locker],
+    locks: Iterable[tuple[LockInfo, int | None]],
+    reader: Session,
+) -> list[dict[str, object]]:
+    """The distinct rows of locks with their `page`. Tools expect at least the reader's lock on ``pg_locks`` itself."""
     rows = {}
-    for lock in distinct:
-        session = sessions[lock.owner]
-        awaited = None if lock.granted else session.coordination.awaited
+    for lock, page in yielding(locks):
+        if (locker := lockers.get(lock.owner)) is None:
+            continue
+        since = None if lock.granted else locker.waits_since
         row: dict[str, object] = {
             "locktype": lock_type(lock.space),
-            "database": database.engine.dictionary.oid_of.database(session.coordination.database_name),
-            **_holder(session),
+            "database": locker.database,
+            "page": page,
+            **locker.columns(),
             "mode": modes.NAMES.get(lock.mode, "ShareLock" if lock.mode == modes.AWAIT_WRITERS else "ExclusiveLock"),
             "granted": lock.granted,
-            "waitstart": awaited and datetime.fromtimestamp(awaited[1], UTC),
+            "waitstart": since and datetime.fromtimestamp(since, UTC),
         }
         table_id = lock.key if lock.space == modes.RELATIONS else None
         if row["locktype"] == "tuple":
-            table_id = lock.space[1]
-            row |= {"page": lock.key, "mode": _ROW_MODES.get(lock.mode, "ExclusiveLock")}
+            table_id, row["mode"] = lock.space[1], _ROW_MODES.get(lock.mode, "ExclusiveLock")
         elif isinstance(lock.key, tuple):
             high, low = lock.key if len(lock.key) == 2 else divmod(lock.key[0], 2**32)
             row |= {"classid": high % 2**32, "objid": low % 2**32, "objsubid": len(lock.key)}
@@ -65,23 +110,18 @@ def lock_status(database: SessionRegistry, reader: Session) -> list[dict[str, ob
             relation = database.engine.tables_by_id.get(table_id) or database.engine.dictionary.sequence_by_id(table_id)
             row["relation"] = None if relation is None else database.engine.dictionary.oid_of.relation(relation.name)
         rows[tuple(row.items())] = row
-    own = _holder(reader) | {"locktype": "relation", "mode": "AccessShareLock", "granted": True}
-    own |= {"database": reader.dictionary.oid_of.database(reader.path.database), "relation": CATALOGS["pg_locks"]}
-    return [*rows.values(), *_id_locks(sessions.values()), own]
+    own = _locker(reader, reader.dictionary)
+    own_lock = {"locktype": "relation", "database": own.database, "relation": CATALOGS["pg_locks"]}
+    own_lock |= {"mode": "AccessShareLock", "granted": True}
+    return [*rows.values(), *_id_locks(lockers.values()), own.columns() | own_lock]
 
 
-def _holder(session: Session) -> dict[str, object]:
-    """The columns that identify a transaction. Its start time tells it from the session's other transactions."""
-    number = int(session.block.started * 1_000_000) % 2**32
-    return {"pid": session.pid, "virtualtransaction": f"{session.pid}/{number}", "fastpath": False}
-
-
-def _id_locks(sessions: Iterable[Session]) -> Iterator[dict[str, object]]:
+def _id_locks(lockers: Iterable[Locker]) -> Iterator[dict[str, object]]:
     """As in PostgreSQL, a transaction holds its own ID."""
-    for session in sessions:
-        if (own := transaction_id(session)) is not None:
+    for locker in lockers:
+        if (own := locker.transaction_id) is not None:
             lock = {"locktype": "transactionid", "transactionid": own, "mode": "ExclusiveLock", "granted": True}
-            yield _holder(session) | lock
+            yield locker.columns() | lock
 
 
 def transaction_id(session: Session) -> int | None:
@@ -92,8 +132,8 @@ def transaction_id(session: Session) -> int | None:
 
 def blocking_pids(database: SessionRegistry, pid: int) -> list[int]:
     """The sessions that hold a lock that conflicts with a session's request, or wait for one ahead of it."""
-    sessions = database.sessions()
-    awaited = next((session.coordination.awaited for session in sessions if session.pid == pid), None)
+    waiting = database.pids.sessions.get(pid)
+    awaited = None if waiting is None else waiting.coordination.awaited
     if awaited is None or not awaited[0][0].waits:  # NOWAIT and SKIP LOCKED wait only for the leader's answer.
         return []
     requests, waiter, is_behind = awaited[0], awaited[0][0].owner, False
@@ -111,7 +151,7 @@ def blocking_pids(database: SessionRegistry, pid: int) -> list[int]:
             continue  # A session overtakes those that wait for it.
         elif (lock.granted or not is_behind) and any(_conflicts(request, lock) for request in requests):
             owners.add(lock.owner)
-    return sorted(session.pid for session in sessions if session.coordination.owner in owners)
+    return sorted(session.pid for session in database.sessions() if session.coordination.owner in owners)
 
 
 def _conflicts(request: LockRequest, lock: LockInfo) -> bool:

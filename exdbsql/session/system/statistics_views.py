@@ -85,10 +85,6 @@ class StatisticsViews:
         """``pg_notification_queue_usage``: that of the node's fullest listener."""
         return max((queue.usage for queue in self._database.broker.queues.copy()), default=0.0)
 
-    def clear_snapshot(self) -> str:
-        """``pg_stat_clear_snapshot`` has no effect, because a transaction never caches statistics."""
-        return ""
-
     def statements(self, show_text: bool = True) -> Rows:
         """``pg_stat_statements``."""
         access = self._database.engine.dictionary.access
