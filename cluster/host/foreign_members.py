@@ -11,7 +11,8 @@ from collections.abc import Collection, Iterable, Mapping
 from time import monotonic
 from typing import Final
 
-from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.core.configuration import Configuration, Member
+from exdbsql.cluster.transport.handshake import Hello, Refusal
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -23,9 +24,9 @@ def foreign_member_warning(node_id: int, address: str, its_cluster: str, own_clu
     """The text for the status and the log. It is true on both sides, because neither knows whose rows matter."""
     return (
         f"Node {node_id} at {address or 'an unknown address'} holds the data of cluster {its_cluster}, but this node "
-        f"belongs to cluster {own_cluster}. Back up both, and choose the one to keep. Stop the nodes of the other, and "
-        "move their state folders away. If the remaining nodes have no quorum, run ALTER CLUSTER FORCE RECOVERY on one. "
-        "Then start the emptied nodes."
+        f"belongs to cluster {own_cluster}. Choose the cluster to keep. If it has no quorum, run ALTER CLUSTER FORCE "
+        "RECOVERY on one of its nodes. Run ALTER CLUSTER DETACH on all nodes of the other cluster, and then ALTER "
+        "CLUSTER JOIN 'id', which saves their rows to files. If such a node exits at its start, move its state folder away."
     )
 
 
@@ -46,8 +47,22 @@ class ForeignMembers:
         """Whether anything is left to review."""
         return bool(self._found)
 
-    def note(self, node_id: int, cluster_id: int) -> None:
-        """An authenticated handshake has shown that a member is in another cluster."""
+    def greeted(self, hello: Hello, own: Hello, members: Configuration) -> None:
+        """Handle the hello of a peer that has proved the secret, or its key as a confined site.
+
+        A node of an unrelated cluster may have a member's ID and the same secret, so the address must match too.
+        """
+        member = members.member(hello.node_id)
+        is_member = member is not None and (hello.site_key is not None or hello.addr == member.addr)
+        if is_member and own.running and hello.cluster_id not in (0, own.cluster_id):
+            self._note(hello.node_id, hello.cluster_id)
+
+    def refused(self, refusal: Refusal) -> None:
+        """Handle the refusal by a node that this node has dialled. That finds a member behind a port forwarder too."""
+        if refusal.cluster_id:
+            self._note(refusal.refused_by, refusal.cluster_id)
+
+    def _note(self, node_id: int, cluster_id: int) -> None:
         if node_id not in self._found or self._found[node_id][0] != cluster_id:
             self._found[node_id] = cluster_id, monotonic() + GRACE_S
 

@@ -26,7 +26,7 @@ digests of the dictionaries that its cluster started from. A hello must match on
 """
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from hashlib import sha256
 from typing import Any, Final
 
@@ -130,6 +130,7 @@ class Refusal:
         lines: particulars, e.g. what differs, a line each.
         fatal: the refused node must give up.
         refused_by: id of the node that refuses.
+        cluster_id: its cluster, if that is the reason and it is the node that was dialled; else 0.
     """
 
     reason: str
@@ -137,10 +138,20 @@ class Refusal:
     lines: tuple[str, ...] = ()
     fatal: bool = False
     refused_by: int = -1
+    cluster_id: int = 0
 
     def to_frame(self) -> list[Any]:
         """The REFUSED frame."""
-        return [REFUSED, MAGIC, self.reason, self.message, list(self.lines), self.fatal, self.refused_by]
+        return [
+            REFUSED,
+            MAGIC,
+            self.reason,
+            self.message,
+            list(self.lines),
+            self.fatal,
+            self.refused_by,
+            self.cluster_id,
+        ]
 
     def to_error(self) -> ClusterError:
         """The error that the refused node raises from ``listen()``."""
@@ -236,7 +247,8 @@ def read_refusal(frame: list[Any]) -> Refusal:
         _, magic, reason, message, lines, fatal, refused_by = frame[:7]
         if magic != MAGIC:
             raise ValueError("wrong magic")
-        return Refusal(_str(reason), _str(message), tuple(_str(line) for line in lines), bool(fatal), _int(refused_by))
+        numbers = map(_int, (refused_by, *frame[7:8]))  # Earlier versions send no cluster ID.
+        return Refusal(_str(reason), _str(message), tuple(_str(line) for line in lines), bool(fatal), *numbers)
     except (ValueError, TypeError, RecursionError) as error:
         raise ProtocolError(f"a refusal is malformed: {error}") from None
 
@@ -285,11 +297,12 @@ def judge(
     if hello.incarnation == own.incarnation:
         return refuse("self", f"{own.addr} is the node's own address", fatal=False)
     if hello.cluster_id and own.cluster_id and hello.cluster_id != own.cluster_id and not _may_go_over(hello, own):
-        return refuse(
+        refusal = refuse(
             "cluster",
             f"node {hello.node_id} belongs to cluster {hello.cluster_id:016x}, and node {own.node_id} at {own.addr} to"
             f" cluster {own.cluster_id:016x}",
         )
+        return replace(refusal, cluster_id=own.cluster_id) if hello.dials == own.node_id else refusal
     if hello.node_id == own.node_id:
         return refuse_duplicate(hello, own.addr, own)
     if dict(hello.modes) != dict(own.modes):

@@ -52,7 +52,7 @@ class Sockets:
         self._timeout_s = parameters.connectTimeout / 1000
         self._are_local = parameters.socketDomain == "local"
         self._ssl = parameters.ssl_params
-        self._tls = None if self._ssl is None else TlsContexts(self._ssl)
+        self.tls = None if self._ssl is None else TlsContexts(self._ssl)
         self._acceptor: TlsAcceptor | None = None
 
     @property
@@ -63,8 +63,8 @@ class Sockets:
     async def listen(self, make: Callable[[], asyncio.Protocol], addr: str) -> asyncio.Server:
         """Accept connections at an address. Raises OSError."""
         loop = asyncio.get_running_loop()
-        if self._tls is not None:
-            self._acceptor = TlsAcceptor(self._tls, make, self._timeout_s)
+        if self.tls is not None:
+            self._acceptor = TlsAcceptor(self.tls, make, self._timeout_s)
             make = self._acceptor.protocol
         if is_path(addr):
             _refuse_living(addr)
@@ -76,8 +76,8 @@ class Sockets:
         """Connect to an address; the protocol. Raises OSError, TimeoutError."""
         loop = asyncio.get_running_loop()
         more: dict[str, Any] = {}
-        if self._ssl is not None and self._tls is not None:
-            more = {"ssl": self._tls.for_dialling(), "ssl_handshake_timeout": self._timeout_s}
+        if self._ssl is not None and self.tls is not None:
+            more = {"ssl": self.tls.for_dialling(), "ssl_handshake_timeout": self._timeout_s}
             more["server_hostname"] = server_name(addr) if self._ssl.check_hostname else ""
         if is_path(addr):
             connecting = loop.create_unix_connection(make, addr, **more)

@@ -23,3 +23,8 @@ groups:
         for: 10m
         annotations:
           summary: "Rows of site {{ $labels.member }} are quarantined on the {{ $labels.place }}; see exdb_quarantine there"
+      - alert: SiteCertificateExpires
+        expr: max by (job, member) (exdbsql_site_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
+        for: 1h
+        annotations:
+          summary: "A certificate of site {{ $labels.member }} has {{ $value | humanizeDuration }} left"

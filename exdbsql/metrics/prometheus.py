@@ -42,6 +42,9 @@ class _StatusCollector(Collector):
             self._exchange(exchange)
         for site in status.sites:
             self._site(site)
+        for one in status.certificates:
+            labels = {"port": one.port, "kind": one.kind, "subject": one.subject}
+            self._add("certificate_expiry_timestamp_seconds", one.expires_at, "Unix time of its end.", **labels)
         for task in status.failed_tasks:
             self._add("task_failures_total", task.failures, "Failures of a background task.", task=task.name)
         for table in status.tables:
@@ -108,6 +111,7 @@ class _StatusCollector(Collector):
         add("quorum_present_rank", quorum.present_rank, "The sum of the ranks that count towards the quorum.")
         add("quorum_needed_rank", quorum.needed_rank, "The smallest sum of ranks that is a quorum.")
         add("quorum_configured_rank", quorum.total_rank, "The sum of the ranks of all members.")
+        add("quorum_tolerated_failures", quorum.tolerated_failures, "How many more voters may fail.")
         add("raft_term", cluster.term, "The election term.")
         add("raft_commit_index", cluster.commit, "The last committed log position.")
         add("raft_applied_index", cluster.applied, "The last applied log position.")
@@ -116,15 +120,23 @@ class _StatusCollector(Collector):
         add("cluster_sent_bytes_total", cluster.bytes_sent, "Bytes sent to other nodes.")
         add("cluster_received_bytes_total", cluster.bytes_received, "Bytes received from other nodes.")
         for member in cluster.members:
-            self._member(member)
+            self._member(member, cluster.cluster_id or "")
 
-    def _member(self, member: MemberStatus) -> None:
+    def _member(self, member: MemberStatus, cluster_id: str) -> None:
         add = partial(self._add, member=str(member.node_id))
         add("member_info", 1, "A member's address and version.", address=member.address, version=member.version or "")
         if member.state != "unlinked":
             add("member_up", member.state == "active", "Whether the member is active.")
         if member.health is not None:
             add("member_healthy", member.health == HEALTHY, "Whether the active member is healthy.")
+        add("voter_available", member.is_available, "Whether a quorum can rely on the voter.", address=member.address)
+        if member.foreign_cluster_id:
+            labels = {
+                "address": member.address,
+                "cluster_id": cluster_id,
+                "member_cluster_id": member.foreign_cluster_id,
+            }
+            add("member_in_another_cluster", 1, "A member that holds the data of another cluster.", **labels)
         add("member_rank", member.rank, "The member's voting weight.")
         add("member_lag_entries", member.lag_entries, "Committed log entries that the member has not applied.")
         add("member_lag_seconds", member.lag_s, "The age of the oldest entry that the member has not applied.")
@@ -158,6 +170,7 @@ class _StatusCollector(Collector):
         add = partial(self._add, member=str(site.node_id))
         add("site_last_success_timestamp_seconds", site.last_success or 0, "Unix time of the last success, or 0.")
         add("site_backlog_rows", site.backlog, "The site's changes that this node lacks.")
+        add("site_certificate_expiry_timestamp_seconds", site.certificate_expires_at, "Unix time of the earliest end.")
         add("site_failing", site.is_failing, "Whether a schedule between the site and this node fails.")
         for place, rows in (("hub", site.quarantined), ("site", site.quarantined_on_site)):
             add("site_quarantined_rows", rows, "Changes from or to the site that are set aside.", place=place)

@@ -1,7 +1,7 @@
 """The report of ``exdbsql status``. Its input is the decoded result of ``exdb_status()``."""
 
 from collections.abc import Iterator, Sequence
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from exdbsql.shell.render.escaping import visible
@@ -53,7 +53,7 @@ def _summary(status: Document, previous: Document | None) -> Iterator[tuple[str,
         reason = cluster["quorum"]["reason"].removeprefix("no quorum: ").removeprefix("quorum: ")
         yield "Quorum", f"{'yes' if cluster['quorum']['has_quorum'] else 'NO'}, {reason}"
         if (tolerated := cluster["quorum"].get("tolerated_failures")) is not None:
-            yield "May fail", f"{tolerated or 'NO'} more {'voters' if tolerated > 1 else 'voter'}"
+            yield "May fail", f"{tolerated or 'NO'} more {'voter' if tolerated == 1 else 'voters'}"
         yield "Features", f"level {cluster['feature_level']} is active"
         if cluster["waits_for"]:
             yield "Waits for", cluster["waits_for"]
@@ -62,7 +62,7 @@ def _summary(status: Document, previous: Document | None) -> Iterator[tuple[str,
     for warning in status.get("warnings", ()):
         yield "Warning", warning
     if ends := [one["expires_at"] for one in status.get("certificates", ())]:
-        yield "Certificates", f"valid until {_time(min(ends))}"
+        yield "Certificates", f"valid until {datetime.fromtimestamp(min(ends), UTC):%Y-%m-%d %H:%M} UTC"
     states = "{total} ({active} active, {waiting} waiting for a lock, {idle_in_transaction} idle in transaction)"
     yield "Connections", states.format_map(status["connections"])
     yield "Transactions", ", ".join(_counter(name, status, previous) for name in ("commits", "rollbacks", "conflicts"))
