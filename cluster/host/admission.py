@@ -10,6 +10,7 @@ from typing import Final
 from exdbsql.cluster.core.budget import Budget
 from exdbsql.cluster.core.phases import ASKING
 from exdbsql.cluster.features import CONFINED_SITES, LOWEST_LEVEL, SUPPORTED_LEVEL, MemberLevels
+from exdbsql.cluster.host.foreign_members import ForeignMembers
 from exdbsql.cluster.host.hosted_machine import HostedMachine
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.transport.frames import CONTROL
@@ -36,6 +37,7 @@ class PeerAdmission:
         machine: HostedMachine,
         schema_text: str,
         levels: MemberLevels,
+        foreign: ForeignMembers,
         finish: Callable[[Error], None],
         on_change: Callable[[], None],
     ) -> None:
@@ -47,6 +49,7 @@ class PeerAdmission:
         self._replica = replica
         self._machine = machine
         self._levels = levels
+        self._foreign = foreign
         self._schema_text = schema_text
         self._digests = {digest_of(schema_text)}
         self._finish = finish
@@ -85,6 +88,7 @@ class PeerAdmission:
         if (refusal := self.judge_key(hello.node_id, hello.site_key)) is not None:
             return refusal
         own = self.own_hello(CONTROL)
+        self._foreign.greeted(hello, own, self._replica.core.configuration)
         if hello.site_key is not None:  # Its dictionary is not parsed. If that differs, it gets a snapshot.
             refusal = judge(hello, own, (), lambda text, sides: [])
             return refusal or refuse_level(hello, own, max(self._replica.feature_level, CONFINED_SITES))
@@ -142,6 +146,7 @@ class PeerAdmission:
 
     def refused(self, refusal: Refusal) -> None:
         """Another node did not let this one in."""
+        self._foreign.refused(refusal)
         if refusal.fatal and (refusal.reason == "duplicate" or not self._is_running):
             self._finish(refusal.to_error())
         elif refusal.reason != "self":

@@ -206,8 +206,10 @@ class Runtime:
         self.window = self.ready_loop.window
         levels_file = None if disk is None else marker_file.path.with_name(f"node-{self.node_id}.levels.json")
         self.levels = MemberLevels(self.node_id, levels_file)
-        self.admission = PeerAdmission(self.replica, machine, schema_text, self.levels, self.finish, on_change)
         self.progress = MemberProgress(self.node_id, self.send_control)
+        self.admission = PeerAdmission(
+            self.replica, machine, schema_text, self.levels, self.progress.foreign, self.finish, on_change
+        )
         self._first_level = FirstLevel(self.replica, self.levels, self.ask)
         self._id_requests = IdRequests(self.replica, self.ask)
         self._wait_log = WaitLog(f"node {self.node_id}") if params.founding == "all" else None
@@ -432,6 +434,7 @@ class Runtime:
                 self.connected(),
                 self.status.sites,
             )
+            self.progress.follow_foreign(self.status, self.connected())
             self.locks.service.tick()
             self.departure.stop_without_quorum()
             self.proposal_timeout.look(self.status.leader, loop.time(), self._why_no_leader)

@@ -279,6 +279,11 @@ class TcpTransport:
                 peer.drop_links()
                 self._mark_down(peer)
 
+    def certificates(self) -> tuple[bytes, tuple[bytes, ...]]:
+        """See `TlsContexts.in_use`. Any thread may call this."""
+        tls = self._network.tls if isinstance(self._network, Sockets) else None
+        return (b"", ()) if tls is None else tls.in_use()
+
     def is_up(self, node_id: int) -> bool:
         """Whether frames go through to this node."""
         peer = self._peers.get(node_id)
