@@ -87,6 +87,8 @@ class SqlService(Scheduler):
         self.authenticator = Authenticator(
             auth or AuthPolicy(), lambda: database.engine.dictionary.access, keyring=database.engine.keyring
         )
+        if auth is not None and auth.certificate is not None:
+            database.certificates.add("sql", auth.certificate.in_use)
         self._settings, self._config_file = settings or {}, config_file
         self.is_stopping = self.is_drained = False
         self._stop_lock = new_lock()
