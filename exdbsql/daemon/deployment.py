@@ -1,7 +1,7 @@
 """``exdbsql init --hosts``, ``init --sites`` and ``exdbsql certs``: the files of a cluster on several machines.
 
 A deployment folder has one subfolder for each host. Its top level holds the authority's key and everything else that
-is needed to add a host later. docs/guide/deployment.md lists the files.
+is needed to add a host later. docs/reference/starting.md describes its use.
 
 A configuration lists only the voters and the node itself. The hub therefore starts without its sites, and each site
 joins at its first start, whether it was written with the hub or later.

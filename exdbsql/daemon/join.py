@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from copy import deepcopy
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from exdbsql.cluster.host.wait_log import WaitLog
 from exdbsql.cluster.parameters import ClusterParams, NotifyCallback
@@ -117,18 +117,18 @@ class JoiningNode:
         values, host = deepcopy(self._values), bind_host(own)
         sql, http, cluster = (values.setdefault(section, {}) for section in ("sql", "http", "cluster"))
         cluster |= {"nodeId": identity.node_id, "nodes": identity.nodes(own, self._founders), "founding": "all"}
-        cluster.setdefault("listen", str(Address(host, own.port)))
-        for address in own, parse_address(cluster["listen"]):
+        for address in own, _listen(cluster, Address(host, own.port)):
             self._require_protection(address)
         sql.setdefault("activity_scope", "cluster")
         self._options.choose_sql_address(sql, Address(host, max(own.port - _PORT_DISTANCE, 0)))
         if not own.is_loopback:
             require_password(sql, own)
-        http.setdefault("listen", str(Address(host, (own.port + _PORT_DISTANCE) % 65536)))
+        if not (status_page := _listen(http, Address(host, (own.port + _PORT_DISTANCE) % 65536))).is_loopback:
+            require_password(sql, status_page)
         if HOST_NAME.fullmatch(own.host) and isinstance(names := http.setdefault("allowed_hosts", []), list):
             names.append(own.host)
-        for section in sql, http:
-            self._require_protection(parse_address(section["listen"], lowest_port=0), is_cluster_port=False)
+        for address in parse_address(sql["listen"], lowest_port=0), status_page:
+            self._require_protection(address, is_cluster_port=False)
         config, self.is_provisional = checked(values), identity.is_provisional
         if identity.is_provisional:
             return config.model_copy(update={"cluster": _ProvisionalSection.model_validate(cluster)})
@@ -149,3 +149,10 @@ class JoiningNode:
                 f"or {JOIN_VARIABLES['no_tls']}=true sends all data in clear text."
             )
             raise exposed(address, "TLS", hint)
+
+
+def _listen(section: dict[str, Any], default: Address) -> Address:
+    """Complete the key ``listen``, whose variable may be missing or lack the port."""
+    address = parse_address(section.get("listen", str(default)), default_port=default.port, lowest_port=0)
+    section["listen"] = str(address)
+    return address

@@ -59,10 +59,12 @@ class Session:
     nodes_starting: list[str] = field(default_factory=list)
 
     def wait_until_ready(self, target: str) -> None:
-        """Waits for the server of a configuration file or a data directory; a busy machine may take a while."""
+        """Waits for the server of a configuration file, a data directory or a cluster address; a busy machine may take a while."""
         is_node, listen = target.endswith(".toml"), "127.0.0.1:5500"
         if is_node:
             listen = tomllib.loads((self.folder / target).read_text(encoding="utf-8"))["sql"]["listen"]
+        elif advertised := re.fullmatch(r"127\.0\.0\.1:56(\d\d)", target):
+            is_node, listen = True, f"127.0.0.1:55{advertised[1]}"
         deadline = time.monotonic() + COMMAND_TIMEOUT_S
         while True:
             try:

@@ -1,7 +1,7 @@
-"""Runs the commands of docs/guide/deployment.md. Each machine is a network namespace with a home folder.
+"""Runs the commands of docs/guide/deployment.md and docs/reference/starting.md.
 
-`scp` is replaced by a copy between the home folders. An expected output that ends in `...` without a space before it
-is an error message; every other command must succeed.
+Each machine is a network namespace with a home folder. `ssh` and `scp` are replaced by commands in those folders. An
+expected output that ends in `...` without a space before it is an error message; every other command must succeed.
 """
 
 import itertools
@@ -28,14 +28,15 @@ ADDRESSES = {host: namespaces.address_of(node) for node, host in enumerate(HOSTS
 PRELUDE = """
 set -e
 mount --bind ../hosts /etc/hosts
-scp() { cp "$1" "$2" "../${3/://}"; }
+scp() { local to=${!#}; cp "${@:1:$#-1}" "../${to/://}"; }
+ssh() { (cd "../$1"; "${@:2}"); }
 """
 
 
-def sections():
+def sections(page):
     """The steps under each heading, as (machine, command, expected output)."""
     found = {}
-    for section in (ROOT / "docs/guide/deployment.md").read_text(encoding="utf-8").split("\n## "):
+    for section in re.split(r"\n#{2,3} ", (ROOT / "docs" / page).read_text(encoding="utf-8")):
         script = "".join(text for language, text in BLOCK.findall(section) if language == "shell")
         _, *parts = re.split(r"^(\w+)\$ (.*)\n", script.replace("\\\n", ""), flags=re.MULTILINE)
         if parts:
@@ -167,29 +168,66 @@ def expect_refusal(machines, reason):
     machines.network.kill(3)
 
 
-@pytest.mark.timeout(400)
-@pytest.mark.slow
-def test_the_deployment_guide(tmp_path):
+def check_that_a_foreign_node_gets_no_id(machines):
+    machines.run("db4", "exdbsql certs other --create db4")
+    machines.run("db4", "cp ../admin/prod/{ca.crt,node.*} other")
+    machines.start("db4", "exdbsql serve ./foreign --join db1,db2,db3 --certs other --advertise db4")
+    machines.network.wait_for(3, lambda: machines.network.log(3, lines=1000).count("a different cluster secret") >= 3)
+    assert not (machines.folder / "db4/foreign").exists()
+    machines.network.kill(3)
+
+
+def check_renewal(machines, steps, certificate_of):
+    before = {host: served_certificates(machines, host) for host in HOSTS[:3]}
+    with load(machines):
+        machines.follow(steps)
+    for host, old in before.items():
+        assert served_certificates(machines, host) == [certificate_of(host).read_text()] * 2 != old
+
+
+@pytest.fixture
+def machines(tmp_path):
     if not namespaces.available():
         pytest.skip("network namespaces need root and iproute2")
-    guide = sections()
     with namespaces.namespace_network(tmp_path, len(HOSTS)) as network:
-        machines = Machines(network)
-        machines.follow(guide.pop("Generate the files"))
-        machines.follow(guide.pop("Start the nodes"))
-        machines.follow(guide.pop("Create a user for the application"))
-        machines.follow(guide.pop("Check that strangers are refused"))
-        check_that_foreign_nodes_are_refused(machines)
-        before = {host: served_certificates(machines, host) for host in HOSTS[:3]}
-        with load(machines):
-            machines.follow(guide.pop("Renew the certificates"))
-        for host, old in before.items():
-            assert served_certificates(machines, host) == [(machines.prod / host / "node.crt").read_text()] * 2 != old
-        machines.follow(guide.pop("Add a node"))
-        machines.follow(guide.pop("Load balancing"))
+        yield (made := Machines(network))
+    logs = "".join(path.read_text() for path in tmp_path.glob("node*.log"))
+    secrets = [(made.prod / name).read_text().strip() for name in ("admin.password", "cluster.secret")]
+    assert not [text for text in (*secrets, "choose-your-own", "Traceback") if text in logs], logs
+
+
+@pytest.mark.timeout(400)
+@pytest.mark.slow
+def test_the_deployment_guide(machines):
+    guide = sections("guide/deployment.md")
+    machines.follow(guide.pop("Generate the files"))
+    machines.follow(guide.pop("Start the nodes"))
+    machines.follow(guide.pop("Create a user for the application"))
+    machines.follow(guide.pop("Check that strangers are refused"))
+    check_that_a_foreign_node_gets_no_id(machines)
+    check_renewal(machines, guide.pop("Renew the certificates"), lambda host: machines.prod / "node.crt")
+    machines.follow(guide.pop("Add a node"))
+    assert [row[:2] for row in machines.query("db4", "SHOW NODES")] == [(i, f"db{i + 1}:5600") for i in range(4)]
+    machines.follow(guide.pop("Load balancing"))
+    assert b"sql.example.net" in ssl.PEM_cert_to_DER_cert((machines.prod / "node.crt").read_text())
+    assert not guide
+
+
+@pytest.mark.timeout(400)
+@pytest.mark.slow
+def test_a_deployment_with_configuration_files(machines):
+    page = sections("reference/starting.md")
+    machines.follow(page.pop("Configuration files"))
+    machines.follow(sections("guide/deployment.md")["Create a user for the application"])
+    refused = "exdbsql: authentication with db1:5600 failed: node 0 has a different cluster secret..."
+    discover = "exdbsql discover db1:5600 -c prod/db1/node.toml"
+    machines.run("admin", f"EXDBSQL_CLUSTER_SECRET=not-the-real-secret {discover}", refused)
+    check_that_foreign_nodes_are_refused(machines)
+    check_renewal(machines, page.pop("Renew the certificates"), lambda host: machines.prod / host / "node.crt")
+    machines.follow(page.pop("Add a node"))
+    machines.wait_ready("db4")
+    assert machines.query("db4", "SELECT item FROM orders WHERE id = 1") == [("tea",)]
     for host in HOSTS:
         assert b"sql.example.net" in ssl.PEM_cert_to_DER_cert((machines.prod / host / "node.crt").read_text())
-    assert not guide
-    logs = "".join(path.read_text() for path in tmp_path.glob("node*.log"))
-    secrets = [(machines.prod / name).read_text().strip() for name in ("admin.password", "cluster.secret")]
-    assert not [text for text in (*secrets, "choose-your-own", "Traceback") if text in logs], logs
+        assert 'founding = "all"' in (machines.prod / host / "node.toml").read_text()
+    assert not page

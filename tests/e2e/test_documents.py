@@ -14,7 +14,7 @@ from documents import DOCUMENTS, ROOT, Block, Session, blocks_of, check_output, 
 from exdbsql.schema.lexer.statements import split_statements
 from loopback import ports_free
 
-DEFAULT_PORTS = [*range(5500, 5504), *range(5600, 5604)]
+DEFAULT_PORTS = [*range(5500, 5504), *range(5600, 5604), *range(5700, 5703)]
 SET_UP = {"pip install git+URL", "exdbsql demo", "make demo", "make test"}
 """Commands that are not run here. The demos have their own tests, and the tests cannot run themselves."""
 
