@@ -119,7 +119,8 @@ def test_a_standalone_database_becomes_the_first_node(nodes):
 
     old, backup = nodes.folder / "old", nodes.folder / "old.backup"
     with exdbsql.connect(old) as connection:
-        connection.execute("CREATE TABLE t (n serial); CREATE LOCAL TABLE l (n int)")
+        connection.execute("CREATE TABLE t (n serial)")
+        connection.execute("CREATE LOCAL TABLE l (n int)")
         connection.execute("INSERT INTO l VALUES (5)")
         connection.execute("INSERT INTO t DEFAULT VALUES")
         connection.commit()
