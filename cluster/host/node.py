@@ -752,6 +752,11 @@ class ClusterNode:
         """The round trips to the other nodes."""
         return self._runtime.replica.core.round_trips
 
+    def certificates(self) -> tuple[bytes, tuple[bytes, ...]]:
+        """The chain and the authorities of the cluster port. They are empty without TLS, and before `listen()`."""
+        transport = self._runtime.ready_loop.transport
+        return (b"", ()) if transport is None else transport.certificates()
+
     def progress_of(self, node_id: int) -> Progress:
         """A member's version and lag. A node that has left its cluster knows no lag."""
         progress = self._runtime.progress.known.get(node_id, Progress())

@@ -35,6 +35,11 @@ def test_the_hub_follows_its_sites(tmp_path):
         report, metrics = " ".join(" ".join(status_lines(asdict(status))).split()), exposition(status).decode()
         assert "3 | FAILED | none yet | 2 | 0 | 0" in report and "site 3: ship: " in report
         assert 'site_quarantined_rows{member="2",place="hub"} 1' in metrics and 'site_failing{member="3"} 1' in metrics
+        ends = [one.certificate_expires_at for one in status.sites]
+        assert ends == [database_status(chain.made.databases[site]).certificates[0].expires_at for site in (1, 2, 3)]
+        assert (
+            "A certificate of site 3 expires on" in report and "site_certificate_expiry_timestamp_seconds{" in metrics
+        )
         assert [one.error for one in database_status(hub, "site1").sites] == [None] * 3
         assert not database_status(chain.made.databases[1]).sites
 
