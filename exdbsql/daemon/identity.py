@@ -10,7 +10,6 @@
 
 import re
 from collections.abc import Iterable, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -23,6 +22,7 @@ from exdbsql.cluster.transport.discover import Discovery, ask_who_is_there
 from exdbsql.common.address import Address
 from exdbsql.daemon.generated_files import invalid
 from exdbsql.schema.errors import Error
+from exdbsql.schema.threads.supervisor import PROCESS
 
 _ANSWER_MS: Final = 3000
 
@@ -77,18 +77,19 @@ def ask_for_identity(own: Address, founders: Sequence[Address], credentials: Clu
     """Ask each founder once. Return the identity under the rules 2 to 4, or the reasons to wait."""
     request = IdRequest(str(own), founders.index(own) if own in founders else len(founders), len(founders))
 
-    def ask(founder: Address) -> Discovery | str:
+    answers: dict[Address, Discovery | str] = {one: f"{one} was not asked" for one in founders if one != own}
+
+    def ask(founder: Address) -> None:
         try:
-            return ask_who_is_there(
+            answers[founder] = ask_who_is_there(
                 str(founder), _ANSWER_MS, credentials.tcp.ssl_params, credentials.secret, id_request=request
             )
         except Error as error:
-            return error.message
+            answers[founder] = error.message
 
-    others = [one for one in founders if one != own]
-    with ThreadPoolExecutor(len(founders)) as pool:
-        answers = list(pool.map(ask, others))
-    clustered = [one for one in answers if isinstance(one, Discovery) and one.cluster and one.members]
+    for thread in [PROCESS.start("discovery", ask, founder) for founder in answers]:
+        thread.join()
+    clustered = [one for one in answers.values() if isinstance(one, Discovery) and one.cluster and one.members]
     for answer in clustered:
         if isinstance(answer.assigned, int):
             return Identity(answer.assigned, _members(answer))
@@ -98,7 +99,7 @@ def ask_for_identity(own: Address, founders: Sequence[Address], credentials: Clu
                 return Identity(member.node_id, _members(answer))
     if own in founders and not clustered:
         return Identity(request.wanted, is_provisional=True)
-    return "; ".join(map(_reason, others, answers))
+    return "; ".join(_reason(founder, answer) for founder, answer in answers.items())
 
 
 def _members(answer: Discovery) -> tuple[Member, ...]:

@@ -50,6 +50,8 @@ def serve_http(
     except ValueError as error:
         raise InvalidParameterError(f"allowed_hosts: {error}") from None
     certificate = ServerCertificate(Path(ssl_cert_file), Path(ssl_key_file)) if ssl_cert_file and ssl_key_file else None
+    if certificate is not None:
+        owned.certificates.add("sql", certificate.in_use)
     return HttpService(
         owned,
         parse_address(listen, lowest_port=0),
