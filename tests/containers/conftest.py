@@ -20,9 +20,9 @@ def network():
 
 
 @pytest.fixture
-def stack(tmp_path):
+def stack(tmp_path, request):
     """Ends what a test has started. The logs of its containers appear in the report of a failure."""
     with ExitStack() as stack:
         yield stack
     for log in sorted(tmp_path.glob("*/log"), key=lambda path: path.stat().st_mtime):
-        print(f"--- {log.parent.name}\n{log.read_text()[-3000:]}")
+        request.node.add_report_section("teardown", log.parent.name, log.read_text()[-3000:])

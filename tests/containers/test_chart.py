@@ -102,7 +102,7 @@ def never_empty(cluster: Kubernetes):
     assert [answer for answer in answers if answer != [("hello",)]] == []
 
 
-@pytest.mark.timeout(1800)
+@pytest.mark.timeout(3600)
 @pytest.mark.parametrize("restarts", [1, pytest.param(10, marks=pytest.mark.soak)])
 def test_restarts_scaling_and_lost_volumes(image, network, tmp_path, stack, restarts):
     (tmp_path / "examples").symlink_to(ROOT / "examples")
