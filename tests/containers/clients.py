@@ -31,6 +31,6 @@ def no_failed_request(target: str):
         finally:
             report = json.loads(application.communicate(timeout=100)[0])
             print(report)
-    assert report["failures"] == []
+    assert report["failures"] == [], "requests have failed"
     assert len(report["done"]) == 3
     assert dict(query(target, counts.format(last))) == report["done"]

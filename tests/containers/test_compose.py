@@ -17,7 +17,7 @@ from tests.containers.network import run
 from waiting import eventually
 
 NODES = ("db1", "db2", "db3")
-pytestmark = pytest.mark.timeout(400)
+pytestmark = pytest.mark.timeout(900)
 
 
 class Project:
@@ -65,6 +65,8 @@ class Project:
     def wait_ready(self) -> None:
         for name in NODES:
             self.containers[name].wait_ready()
+        if "db" in self.containers:
+            eventually(lambda: self.containers["db1"].execute("pg_isready", "-h", "db", "-p", "5432").returncode == 0)
 
     def target(self, name: str = "db") -> str:
         port = self.services["db"]["ports"][0]["target"] if name == "db" else 5500
@@ -91,7 +93,6 @@ def test_nodes_are_replaced_behind_haproxy(project, image, restarted):
         project.up(name)
     project.wait_ready()
     assert sum("running /docker-entrypoint-initdb.d" in project.containers[name].log for name in NODES) == 1
-    eventually(lambda: project.containers["db1"].execute("pg_isready", "-h", "db", "-p", "5432").returncode == 0)
     assert query(project.target(), "SELECT text FROM greetings") == [("hello",)]
     with no_failed_request(project.target()):
         for name in restarted:
@@ -106,6 +107,19 @@ def test_nodes_are_replaced_behind_haproxy(project, image, restarted):
     eventually(lambda: alone.answers("/health"), deadline_s=90)
     eventually(lambda: "skipped" in alone.log)
     assert query(project.target("db2"), "SELECT count(*) FROM greetings WHERE text = 'hello'") == [(1,)]
+
+
+@pytest.mark.soak
+def test_requests_fail_without_the_drain(project):
+    for name in project.services:
+        if name in NODES:
+            project.services[name]["environment"] |= {"EXDBSQL_SHUTDOWN_DELAY": "0", "EXDBSQL_SHUTDOWN_TIMEOUT": "0"}
+        project.up(name)
+    project.wait_ready()
+    with pytest.raises(AssertionError, match="requests have failed"), no_failed_request(project.target()):
+        for name in NODES * 8:
+            project.down(name)
+            project.up(name).wait_ready()
 
 
 def test_scripts_run_once_despite_a_crash_an_error_and_an_emptied_volume(project, tmp_path):
@@ -147,6 +161,7 @@ def test_scripts_run_once_despite_a_crash_an_error_and_an_emptied_volume(project
         ]
 
 
+@pytest.mark.soak
 def test_a_node_that_lost_the_lock_cannot_finish(project):
     """The first node is paused while another one initializes the database. Its script must then not continue."""
     script = project.scripts / "02-more.sh"

@@ -3,6 +3,7 @@
 import gzip
 import itertools
 import lzma
+import re
 import shlex
 
 import psycopg
@@ -129,7 +130,11 @@ FIRST_SCRIPT = """
 
 @pytest.mark.parametrize(
     ("user", "database", "failures"),
-    [("postgres", "postgres", list(FAILURES)), ("exdb", "exdb", ["2.sql"]), ("shop", "orders", ["2.sql"])],
+    [
+        ("postgres", "postgres", ["2.sql", "open.sql"]),
+        pytest.param("exdb", "exdb", ["2.sql"], marks=pytest.mark.soak),
+        pytest.param("shop", "orders", list(FAILURES), marks=pytest.mark.soak),
+    ],
 )
 def test_a_failed_script_ends_the_server_and_a_restart_begins_again(create, scripts, user, database, failures):
     (scripts / "1.sql").write_text(FIRST_SCRIPT)
@@ -161,6 +166,10 @@ def test_no_server_admits_remote_clients_before_the_scripts_have_ended(create, s
     eventually(lambda: plain.answers("/health"), deadline_s=90)
     with pytest.raises(psycopg.OperationalError, match="not initialized"):
         query(target(plain), "SELECT 1")
+    (keep,) = re.findall("`(DROP ROLE .+?)`", guide.TEXT)
+    assert plain.execute("env", "PGPASSWORD=secret", "psql", "-U", "exdb", "-c", keep).returncode == 0
+    assert plain.stop() == 0
+    assert query(target(server.start().wait_ready()), "TABLE half") == []
 
 
 @pytest.mark.parametrize(
