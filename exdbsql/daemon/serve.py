@@ -120,7 +120,6 @@ class NodeProcess:
         # An Event has a lock, on which a signal that comes beside another one would wait for ever.
         self._end: SimpleQueue[int | None] = SimpleQueue()
         """The reasons to stop: the number of a signal, or None."""
-        self._is_initializing = initialize is not None
         self._failure: BaseException | None = None
         self._listening: Future[None] | None = None
         self.http: HttpService | None = None
@@ -142,6 +141,7 @@ class NodeProcess:
             config_file=str(config.path.absolute()),
             settings={"idle_in_transaction_session_timeout": str(config.sql.idle_in_transaction_session_timeout)},
         )
+        self.service.authenticator.is_initializing = initialize is not None
 
     def run(self, until_eof: bool = False) -> None:
         """Serve until the end; see :func:`serve`."""
@@ -173,7 +173,7 @@ class NodeProcess:
                 if self._initializer is not None:
                     self.database.engine.supervisor.start("initialization", self._initialize, self._initializer)
                 with running(*self._schedules, supervisor=self.database.engine.supervisor):
-                    if self._wait_for_end() == signal.SIGTERM and not self._is_initializing:
+                    if self._wait_for_end() == signal.SIGTERM and not self.service.authenticator.is_initializing:
                         drained_s = self._drain()
             finally:
                 if self.http is not None:
@@ -248,7 +248,7 @@ class NodeProcess:
                 self._failure = error
                 self._end.put(None)
         else:
-            self._is_initializing = False
+            self.service.authenticator.is_initializing = False
             if self.http is not None:
                 self.http.end_initialization()
 
