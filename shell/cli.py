@@ -170,7 +170,7 @@ def serve(
     until_eof: bool,
     **join: Any,
 ) -> None:
-    """Run a server until Ctrl-C, SIGTERM or SIGHUP.
+    """Run a server until Ctrl-C, SIGTERM or SIGHUP. After SIGTERM, open transactions may finish.
 
     DIR holds a durable database, and is created if it is missing. Its user and database are named exdb. Beyond
     loopback, the server requires a password in EXDBSQL_SQL_ADMIN_PASSWORD or EXDBSQL_SQL_ADMIN_PASSWORD_FILE.
@@ -182,6 +182,9 @@ def serve(
     With -c, the server is the node that FILE describes.
     """
     click.get_current_context().with_resource(exit_on_stop_signals())
+    from exdbsql.common.platforms import require_unix
+
+    or_exit(lambda: require_unix("a server"))  # --join would first wait for other nodes
     if config is not None and any(join.values()):
         raise click.UsageError("-c cannot be combined with --join, --advertise, --certs or --no-tls")
     if config is None and folder is None and (named := os.environ.get("EXDBSQL_DATABASE_STATE_DIR")):

@@ -44,7 +44,7 @@ from exdbsql.database.startup_schema import load_startup_schema
 from exdbsql.engine.disk.ticker import Ticker
 from exdbsql.engine.history.recorder import ARCHIVE, LIMIT_BYTES
 from exdbsql.engine.log.unapplied import describe
-from exdbsql.schema.errors import Error
+from exdbsql.schema.errors import DuplicateNodeIdError, Error
 from exdbsql.schema.memory.allocator import use_one_arena
 from exdbsql.schema.memory.collector import short_collections
 from exdbsql.schema.threads.switch_interval import switch_interval
@@ -120,6 +120,7 @@ class NodeProcess:
         # An Event has a lock, on which a signal that comes beside another one would wait for ever.
         self._end: SimpleQueue[int | None] = SimpleQueue()
         """The reasons to stop: the number of a signal, or None."""
+        self._is_signalled = False
         self._failure: BaseException | None = None
         self._listening: Future[None] | None = None
         self.http: HttpService | None = None
@@ -176,12 +177,12 @@ class NodeProcess:
                     if self._wait_for_end() == signal.SIGTERM and not self.service.authenticator.is_initializing:
                         drained_s = self._drain()
             finally:
-                if self.http is not None:
-                    self.http.begin_shutdown()
+                self.database.is_stopping = True
                 if self.database.replication is not None:  # an entry that waits for a file can block the service's loop
                     self.database.engine.disk.is_closing = True
                 self.service.stop(self._close_database, drained_s)
-        if self._failure is not None:
+        # After this error, a joining node would start again, and the signal would be lost.
+        if self._failure is not None and not (self._is_signalled and isinstance(self._failure, DuplicateNodeIdError)):
             raise self._failure
         self._say(f"{self._name} has stopped")
 
@@ -189,8 +190,7 @@ class NodeProcess:
         """Return how long it took. A node that has never been ready needs no delay, because nothing routes to it."""
         section, replication, began = self._config.shutdown, self.database.replication, monotonic()
         delay_s = section.delay if replication is None or replication.has_synchronised else 0.0
-        if self.http is not None:
-            self.http.begin_shutdown()
+        self.database.is_stopping = True
         for schedule in self._schedules:
             schedule.stop()
         if delay_s or self.service.links:
@@ -288,6 +288,7 @@ class NodeProcess:
                 return self._end.get(timeout=1.0)
 
     def _stop_on_signal(self, number: int, frame: FrameType | None) -> None:
+        self._is_signalled = True
         self._end.put(number)
 
     def _stop_at_eof(self) -> None:

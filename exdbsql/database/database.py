@@ -77,6 +77,7 @@ class Database:
         group_commit: flushes the storage of a standalone database, or None.
         backups: the running backups, and the status of scheduled ones.
         system_keeper: assigns and aborts transaction IDs.
+        is_stopping: its server drains or stops, and reports that it is not ready.
         activity: reports and signals the sessions.
     """
 
@@ -121,7 +122,7 @@ class Database:
                 self.certificates.add("cluster", replication.node.certificates)
         engine.before_ddl = self._prefer_newest_ddl
         self._lock = new_reentrant_lock()  # a forgotten connection may be collected, and forgets its session, inside it
-        self._closed = False
+        self._closed = self.is_stopping = False
         engine.history.ready()
         close_in_children(self)
 

@@ -20,7 +20,7 @@ from exdbsql.engine.mvcc.places import row_cache_counts
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.monitoring.certificates import CertificateWatch
 from exdbsql.monitoring.query_text import HIDDEN
-from exdbsql.monitoring.readiness import why_not_ready
+from exdbsql.monitoring.readiness import STOPPING, why_not_ready
 from exdbsql.monitoring.sites import site_statuses
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.monitoring.status_types import (
@@ -83,6 +83,7 @@ class MonitoredDatabase(Protocol):
     statistics: Statistics
     storage: Storage | NodeStorage | None
     backups: BackupSource
+    is_stopping: bool
     certificates: CertificateWatch
 
     @property
@@ -112,6 +113,8 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
         has_disk_failure=has_disk_failure,
         sickness="" if wants_clients else health,
     )
+    if database.is_stopping:
+        reason = STOPPING
     backup, archive = database.backups.schedule, database.backups.archive_status()
     exchanges = tuple(chain(*statistics.exchanges.values()))
     sites = tuple(site_statuses(database.engine, node, cluster, exchanges)) if cluster and tables else ()

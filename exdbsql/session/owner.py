@@ -27,6 +27,7 @@ class SessionOwner(CommandDatabase, Protocol):
     system_keeper: SystemKeeper
     watch: Watchdog
     group_commit: GroupCommit | None
+    is_stopping: bool
 
     @property
     def node_id(self) -> int | None:

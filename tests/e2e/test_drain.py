@@ -12,6 +12,7 @@ from contextlib import ExitStack, closing, contextmanager
 
 import psycopg
 import pytest
+from click.testing import CliRunner
 from http_client import readiness
 
 from exdbsql.cluster.host.placement import STEADY_S
@@ -21,6 +22,7 @@ from exdbsql.daemon.drain import IDLE_S
 from exdbsql.daemon.local_cluster import LocalCluster
 from exdbsql.daemon.serve import open_configured
 from exdbsql.server.service import SqlService
+from exdbsql.shell.cli import main
 from forked import Popen
 from waiting import eventually
 
@@ -178,6 +180,12 @@ def test_a_node_serves_through_its_delay_until_a_second_reason_to_stop(tmp_path,
             process.stdin.close() if isinstance(second, str) else process.send_signal(second)
             assert farewell(con) == "57P01"
         assert rows_after_restart(cluster) == [1]
+
+
+def test_the_status_of_a_standalone_server_says_that_it_stops(tmp_path):
+    with serving(tmp_path, is_standalone=True, delay=600) as cluster:
+        begin_drain(cluster, 0)
+        assert "stopping" in CliRunner().invoke(main, ["status", cluster.address(0)]).output
 
 
 def test_a_node_that_was_never_ready_has_no_delay(tmp_path):

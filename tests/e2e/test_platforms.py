@@ -38,7 +38,9 @@ def test_embedded_use(hidden, rows):
     assert (done.stderr, done.stdout) == ("", f"{rows} rows\n")
 
 
-@pytest.mark.parametrize("command", ["serve ./data --port 0 --until-eof", "demo", "shell exdb:///shared"])
+@pytest.mark.parametrize(
+    "command", ["serve ./data --join 127.0.0.1 --no-tls --until-eof", "demo", "shell exdb:///shared"]
+)
 def test_a_command_that_needs_unix_points_to_the_image(command):
     done = run("windows", "-m", "exdbsql", *command.split())
     assert done.returncode and "Traceback" not in done.stderr
