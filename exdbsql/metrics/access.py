@@ -31,21 +31,20 @@ class AccessRules:
         self._hosts = {"localhost", *map(_canonical, hosts)}
         self._allow_cleartext_passwords = allow_cleartext_passwords
 
-    def check_host(self, header: str | None) -> None:
-        """Refuse an unknown host name, which a foreign site may have pointed at this port (DNS rebinding).
+    def is_own_host(self, header: str | None) -> bool:
+        """Whether a Host header cannot be a name that a foreign site has pointed at this port (DNS rebinding).
 
         An IP address cannot be rebound. Only HTTP/1.0 health checkers omit the header; browsers never do.
         """
         if header is None:
-            return
+            return True
         try:
             host = _canonical(parse_address(header, default_port=80).host)
             if host not in self._hosts:
                 ipaddress.ip_address(host)
         except (InterfaceError, ValueError):
-            raise web.HTTPForbidden(
-                text="the Host header does not name this node\nAdd the name to allowed_hosts under [http].\n"
-            ) from None
+            return False
+        return True
 
     def log_in(self, peer: Peer, authorization: str | None, *, is_encrypted: bool) -> str:
         """Return the role of a request. Checking a password takes milliseconds of CPU time."""

@@ -1,12 +1,13 @@
 """The responses of the HTTP port."""
 
 import asyncio
-import json
+from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import asdict, replace
+from functools import partial
 from http import HTTPStatus
 from importlib.resources import files
-from typing import Final
+from typing import Final, TypeVar
 
 from aiohttp import web
 
@@ -16,10 +17,14 @@ from exdbsql.common.workers import Workers
 from exdbsql.database.database import Database
 from exdbsql.metrics import prometheus
 from exdbsql.metrics.access import AccessRules, check_connect
+from exdbsql.metrics.statements import statements_report
 from exdbsql.monitoring.readiness import INITIALIZING, STOPPING
+from exdbsql.monitoring.statements import BOUNDS_S
 from exdbsql.monitoring.status import database_status
 from exdbsql.monitoring.status_types import Status
 from exdbsql.schema.model.access import SUPERUSER
+
+T = TypeVar("T")
 
 PAGE_FILES: Final = {
     "/": ("index.html", "text/html"),
@@ -28,6 +33,7 @@ PAGE_FILES: Final = {
     "/charts.js": ("charts.js", "text/javascript"),
     "/elements.js": ("elements.js", "text/javascript"),
     "/sections.js": ("sections.js", "text/javascript"),
+    "/statements.js": ("statements.js", "text/javascript"),
     "/icon.svg": ("icon.svg", "image/svg+xml"),
 }
 
@@ -46,16 +52,18 @@ _HEADERS: Final = {
 class Routes:
     """Answers requests. Probes run in the event loop, so they never queue behind password checks.
 
+    Only ``/statements.json`` waits for other nodes. It does so in `gatherers`, so that it delays no other path.
+
     Attributes:
         is_stopping: makes the node report that it is not ready.
         is_initializing: the same, until the node has prepared its database.
     """
 
-    def __init__(self, database: Database, rules: AccessRules, workers: Workers) -> None:
+    def __init__(self, database: Database, rules: AccessRules, workers: Workers, gatherers: Workers) -> None:
         self.is_stopping = self.is_initializing = False
         self._database = database
         self._rules = rules
-        self._workers = workers
+        self._workers, self._gatherers = workers, gatherers
         # Read now, because an upgrade replaces the files under a running node.
         folder = files("exdbsql.metrics") / "page"
         self._files = {path: ((folder / name).read_bytes(), kind) for path, (name, kind) in PAGE_FILES.items()}
@@ -74,43 +82,45 @@ class Routes:
         return response
 
     async def _route(self, request: web.BaseRequest) -> web.Response:
-        self._rules.check_host(request.headers.get("Host"))
+        path, is_own_host = request.path, self._rules.is_own_host(request.headers.get("Host"))
+        # A load balancer's probe may carry any name. It learns only whether the node is ready.
+        if not is_own_host and path not in ("/health", "/ready"):
+            raise web.HTTPForbidden(
+                text="the Host header does not name this node\nAdd the name to allowed_hosts under [http].\n"
+            )
         if request.method not in ("GET", "HEAD"):
             raise web.HTTPMethodNotAllowed(request.method, ("GET", "HEAD"), text="the HTTP port is read-only\n")
-        if request.path == "/health":
+        if path == "/health":
             return web.Response(text="ok\n")
-        if request.path == "/ready":
+        if path == "/ready":
             if reason := self._status(SUPERUSER, tables=False).why_not_ready:
-                raise web.HTTPServiceUnavailable(text=f"not ready: {reason}\n")
+                raise web.HTTPServiceUnavailable(text=f"not ready: {reason}\n" if is_own_host else "not ready\n")
             return web.Response(text="ready\n")
-        if request.path not in ("/metrics", "/status.json", *self._files):
-            raise web.HTTPNotFound(text="not found: the paths are /, /status.json, /metrics, /health and /ready\n")
-        return await self._in_worker(request)
-
-    async def _in_worker(self, request: web.BaseRequest) -> web.Response:
-        """Unlike asyncio's executor, the workers keep running after an application's main thread has ended."""
+        if path not in ("/metrics", "/status.json", "/statements.json", *self._files):
+            raise web.HTTPNotFound(
+                text="not found: the paths are /, /status.json, /statements.json, /metrics, /health and /ready\n"
+            )
         peer, is_encrypted = Peer.of(request.get_extra_info("peername")), isinstance(request.transport, TlsTransport)
-        response: Future[web.Response] = Future()
+        role = await _run_in(self._workers, partial(self._log_in, request, peer, is_encrypted))
+        workers = self._gatherers if path == "/statements.json" else self._workers
+        return await _run_in(workers, partial(self._content, path, role))
 
-        def work() -> None:
-            if response.set_running_or_notify_cancel():
-                try:
-                    response.set_result(self._with_login(request, peer, is_encrypted))
-                except Exception as error:  # noqa: BLE001 - the waiting task raises it
-                    response.set_exception(error)
-
-        self._workers.submit(work)
-        return await asyncio.wrap_future(response)
-
-    def _with_login(self, request: web.BaseRequest, peer: Peer, is_encrypted: bool) -> web.Response:
+    def _log_in(self, request: web.BaseRequest, peer: Peer, is_encrypted: bool) -> str:
         role = self._rules.log_in(peer, request.headers.get("Authorization"), is_encrypted=is_encrypted)
         check_connect(self._database.dictionary, role)
-        if request.path == "/metrics":
-            body = prometheus.exposition(self._status(role), self._database.statistics.statements.histogram())
+        return role
+
+    def _content(self, path: str, role: str) -> web.Response:
+        statements = self._database.statistics.statements
+        if path == "/metrics":
+            body = prometheus.exposition(self._status(role), statements.histogram())
             return web.Response(body=body, headers={"Content-Type": prometheus.CONTENT_TYPE})
-        if request.path == "/status.json":
-            return web.Response(text=json.dumps(asdict(self._status(role))), content_type="application/json")
-        body, kind = self._files[request.path]
+        if path == "/status.json":
+            durations = {"bounds_s": BOUNDS_S, **statements.histogram()._asdict()}
+            return web.json_response(asdict(self._status(role)) | {"statement_durations": durations})
+        if path == "/statements.json":
+            return web.json_response(statements_report(self._database, role))
+        body, kind = self._files[path]
         return web.Response(body=body, content_type=kind, charset="utf-8")
 
     def _status(self, role: str, *, tables: bool = True) -> Status:
@@ -118,3 +128,18 @@ class Routes:
         if self.is_stopping or (self.is_initializing and status.ready):
             return replace(status, ready=False, why_not_ready=STOPPING if self.is_stopping else INITIALIZING)
         return status
+
+
+async def _run_in(workers: Workers, function: Callable[[], T]) -> T:
+    """Unlike asyncio's executor, the workers keep running after an application's main thread has ended."""
+    result: Future[T] = Future()
+
+    def work() -> None:
+        if result.set_running_or_notify_cancel():
+            try:
+                result.set_result(function())
+            except Exception as error:  # noqa: BLE001 - the waiting task raises it
+                result.set_exception(error)
+
+    workers.submit(work)
+    return await asyncio.wrap_future(result)

@@ -31,6 +31,7 @@ log.addFilter(lambda record: not (record.exc_info and isinstance(record.exc_info
 
 MAX_CONNECTIONS: Final = 64
 WORKERS: Final = 2
+GATHERERS: Final = 8
 CLOSING_TIMEOUT_S: Final = 1.0
 
 
@@ -58,7 +59,8 @@ class HttpService:
     ) -> None:
         rules = AccessRules(database, authenticator, (address.host, *allowed_hosts), allow_cleartext_passwords)
         self._workers = Workers(WORKERS, "http-worker", database.engine.supervisor)
-        self._routes = Routes(database, rules, self._workers)
+        self._gatherers = Workers(GATHERERS, "http-gatherer", database.engine.supervisor)
+        self._routes = Routes(database, rules, self._workers, self._gatherers)
         self._routes.is_initializing = is_initializing
         self._certificate = authenticator.policy.certificate
         self._closing = asyncio.Event()
@@ -97,7 +99,8 @@ class HttpService:
             with suppress(RuntimeError):  # another call has just closed the loop
                 self._loop.call_soon_threadsafe(self._closing.set)
             self._thread.join()
-            self._workers.end(wait=True, timeout_s=CLOSING_TIMEOUT_S)
+            for workers in (self._workers, self._gatherers):
+                workers.end(wait=True, timeout_s=CLOSING_TIMEOUT_S)
 
     def after_fork(self) -> None:
         """Release the port and the connections in a forked child."""

@@ -86,13 +86,18 @@ class Usage:
         """The number of successful calls."""
         return self.timed + self._granted - self.credit
 
+    @property
+    def total_s(self) -> float:
+        """The duration of all calls."""
+        return self.seconds + self.untimed()[1]
+
     def untimed(self) -> tuple[int, float]:
         """The number of untimed calls, and their assumed seconds."""
         return self._granted - self.credit, self._granted_s - self.credit * self._sample_s
 
     def columns(self) -> dict[str, object]:
         """The figures under PostgreSQL's column names. There must be a timed call."""
-        total = self.seconds + self.untimed()[1]
+        total = self.total_s
         variance = self.squares / self.timed - (self.seconds / self.timed) ** 2
         return {
             "calls": self.calls,

@@ -4,6 +4,8 @@ import json
 import re
 import shutil
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -15,9 +17,11 @@ from exdbsql.api import open_in_memory
 from exdbsql.backup.information import ScheduleStatus
 from exdbsql.daemon.initialize import InitPlan, write_cluster
 from exdbsql.metrics import serve_http
+from exdbsql.monitoring.statements import BOUNDS_S
 from exdbsql.monitoring.status_types import ExchangeStatus
 from local_cluster import running
 from loopback import free_ports
+from tests.exdbsql.busy_sessions import busy_sessions
 from tests.exdbsql.troubled_sites import troubled_sites
 
 FLAGS = ["--disable-gpu", "--disable-quic", "--disable-background-networking", "--disable-component-update"]
@@ -53,6 +57,7 @@ def cluster(tmp_path):
     write_cluster(tmp_path, InitPlan(3, ports[0], ports[3], http_port=ports[6]))
     for path in tmp_path.glob("*.toml"):
         text = path.read_text(encoding="utf-8").replace("is_disk = false", "is_disk = true")
+        text = text.replace("[sql]\n", '[sql]\nactivity_scope = "cluster"\n')
         text += '[backup]\ndirectory = "backups"\ninterval = "2s"\n[[gather]]\ninterval = "1d"\ntables = ["none"]\n'
         path.write_text(text, encoding="utf-8")
     with running(tmp_path) as nodes:
@@ -72,17 +77,20 @@ def run(database, *statements):
             connection.execute(statement)
 
 
-def test_the_page_follows_the_loss_and_return_of_nodes(page, cluster):
+def test_the_page_follows_the_sessions_and_the_loss_and_return_of_nodes(page, cluster):
     (leader,) = [node for node in range(3) if metric(cluster.status_page(node), "is_leader") == [1]]
     own, other = {0, 1, 2} - {leader}
     page.goto(cluster.status_page(own))
     state, summary, rows = page.locator("#state"), page.locator("#summary"), page.locator("#nodes tbody tr")
-    expect(summary).to_contain_text("Ranks 1 + 1 + 1 2 needed")
+    expect(summary).to_contain_text("Ranks 1 + 1 + 1 2 needed 1 more voter may fail")
     expect(summary).to_contain_text("s ago")
     expect(rows.filter(has_text="Leader")).to_have_count(1)
+    check_that_the_page_shows_who_blocks_whom(page, cluster, other, leader)
 
     cluster.kill(leader)
     expect(page.get_by_role("alert")).to_contain_text(f"Node {leader} is offline.")
+    expect(page.get_by_role("alert")).to_contain_text(f"run ALTER CLUSTER REMOVE NODE {leader}.")
+    expect(page.locator("#omitted")).to_contain_text(f"The sessions of node {leader} are missing.")
     expect(rows.nth(leader)).to_contain_text("Offline")
     expect(rows.filter(has_text="Leader")).to_contain_text("Active")
     expect(summary).to_contain_text("2 of 3")
@@ -103,6 +111,90 @@ def test_the_page_follows_the_loss_and_return_of_nodes(page, cluster):
     cluster.start(other)
     expect(state).to_have_text("Ready")
     expect(page.locator("main")).not_to_have_class("stale")
+
+
+def check_that_the_page_shows_who_blocks_whom(page, cluster, holder_node, waiter_node):
+    expect(page.locator("#running")).to_have_text("No statement is running.")
+    with (
+        closing(cluster.connect(waiter_node)) as waiter,
+        ThreadPoolExecutor(1) as pool,
+        closing(cluster.connect(holder_node)) as holder,
+    ):
+        held_by, awaited_by = (one.execute("SELECT pg_backend_pid()").fetchone()[0] for one in (holder, waiter))
+        holder.execute("BEGIN")
+        holder.execute("SELECT pg_advisory_xact_lock(7) AS first")
+        waiting = pool.submit(waiter.execute, "SELECT pg_advisory_xact_lock(7) AS second")
+        expect(page.locator("#blocked article")).to_contain_text(
+            [
+                re.compile(rf"pid\s{held_by} on node\s{holder_node} Blocks {awaited_by} idle in trans.* AS first"),
+                re.compile(rf"pid\s{awaited_by} on node\s{waiter_node} Waits for {held_by} active for .* AS second"),
+            ]
+        )
+        holder.rollback()
+        waiting.result()
+    expect(page.locator("#locks")).to_be_hidden()
+
+
+def test_each_waiter_follows_its_blocker_and_a_deadlock_is_listed(page, database):
+    blockers = {1: [4], 2: [3], 3: [], 4: [], 5: [6], 6: [5], 7: [1, 4], 8: [99]}
+    with serve_http(database, "127.0.0.1:0") as http, busy_sessions(database) as start:
+        start("SELECT pg_sleep(100)")
+        report = json.loads(get(http.url + "statements.json").text)
+        (row,) = report["sessions"]
+        report["sessions"] = [
+            row | {"pid": pid, "blocked_by": pids, "waits_for_lock": bool(pids)} for pid, pids in blockers.items()
+        ]
+        page.route("**/statements.json", lambda route: route.fulfill(json=report))
+        page.goto(http.url)
+        expect(page.locator("#blocked b")).to_have_text([f"pid {pid}" for pid in (3, 2, 4, 1, 7, 8, 5, 6)])
+        expect(page.locator(".waiter b")).to_have_text([f"pid {pid}" for pid in (2, 1, 7, 6)])
+        page.route("**/statements.json", lambda route: route.abort())
+        expect(page.locator("#omitted")).to_contain_text("The node did not report its statements.")
+        expect(page.locator("#locks")).to_be_hidden()
+        expect(page.locator("#state")).to_have_text("Ready")
+
+
+def test_the_latency_chart_shows_the_percentiles_of_each_interval(page, database):
+    buckets = database.statistics.statements.buckets
+    buckets[-1] = 1_000_000  # These ended before the page was opened.
+
+    def add_statements(route):
+        for bound_s, count in ((0.0005, 100), (0.05, 95), (1, 5)):
+            buckets[BOUNDS_S.index(bound_s)] += count
+        route.continue_()
+
+    with serve_http(database, "127.0.0.1:0") as http:
+        page.route("**/status.json", add_statements)
+        page.goto(http.url)
+        legend = page.locator("#latency .legend span")
+        expect(legend).to_have_text(["Median: 500 µs", "95%: 49 ms", "99%: 800 ms"])
+        expect(page.locator("#latency text")).to_contain_text(["100 µs", "1 ms", "10 ms", "100 ms", "1 s"])
+        heights = [float(path.get_attribute("d").split(",")[-1][:-2]) for path in page.locator("#latency path").all()]
+        assert heights == sorted(set(heights), reverse=True)
+        page.unroute("**/status.json")
+        expect(legend).to_have_text(["Median: –", "95%: –", "99%: –"])
+
+
+def test_running_and_costly_statements_stay_text_and_fit_a_narrow_screen(page, database):
+    comment = f"/* {MARKUP} \u202e\u2066\x1b {'w' * 300} */"
+    shown = comment.replace("\u202e\u2066\x1b", "<U+202E><U+2066><U+001B>")
+    page.set_viewport_size({"width": 340, "height": 700})
+    with serve_http(database, "127.0.0.1:0") as http, busy_sessions(database) as start:
+        start(
+            f"SET application_name = '{MARKUP}'",
+            "SET log_min_duration_statement = 0",
+            f"SELECT {comment} pg_advisory_lock(1)",
+            None,
+        )
+        start(f"SELECT {comment} pg_advisory_lock(1)")
+        start(f"SELECT {comment} pg_sleep(100), '{'long' * 100_000}'")
+        page.goto(http.url)
+        for part in ("#blocked", "#running", "#costliest", "#slow"):
+            expect(page.locator(part)).to_contain_text(shown)
+        expect(page.locator("#blocked p").first).to_contain_text(f"exdb in {MARKUP} · {MARKUP}")
+        expect(page.locator("#running pre")).to_have_text(f"SELECT {shown} pg_sleep($1), $2…")
+        expect(page.locator("img, script")).to_have_count(2)
+        assert page.evaluate("document.documentElement.scrollWidth") == 340
 
 
 def test_names_and_sql_stay_text_and_fit_a_narrow_screen(page, database):
@@ -168,6 +260,7 @@ def test_metrics_pass_promtool_and_are_documented(cluster):
     text = get(cluster.status_page(0) + "metrics").text
     subprocess.run(["promtool", "check", "metrics"], input=text.encode(), check=True)
     names = re.findall(r"^# TYPE exdbsql_(\w+)", text, re.MULTILINE)
+    assert "statement_duration_seconds" in names
     assert {"member_up", "backup_failures_total", "exchange_failing", "table_unshipped_rows"} <= set(names)
     manual = (Path(__file__).parents[2] / "docs/reference/monitoring.md").read_text(encoding="utf-8")
     assert re.findall(r"^# HELP exdbsql_(\w+) \w", text, re.MULTILINE) == names

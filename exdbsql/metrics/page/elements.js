@@ -1,14 +1,19 @@
 // Builds elements and formats values. Strings always become text nodes, never markup.
 
+// These characters are invisible, or reorder the text around them. The page shows their code points instead.
+const CONTROLS = /(?![\t\n\r])[\p{Control}\p{Bidi_Control}]/gu;
+const codePoint = (character) => `<U+${character.codePointAt(0).toString(16).toUpperCase().padStart(4, "0")}>`;
+
 export function element(tag, className, ...children) {
   const node = document.createElement(tag);
   if (className) node.className = className;
-  node.append(...children);
+  node.append(...children.map((child) => (typeof child === "string" ? child.replace(CONTROLS, codePoint) : child)));
   return node;
 }
 
 export const badge = (tone, text) => element("span", `badge ${tone}`, text);
 export const muted = (text) => element("span", "muted", text);
+export const notice = (tone, title, detail) => element("p", `notice ${tone}`, element("strong", "", title), ` ${detail}`);
 
 // Sets the content of an element. Unchanged nodes stay, so selections and scroll positions survive.
 export function show(id, ...children) {
@@ -43,6 +48,7 @@ function scaled(value, units) {
 
 export const bytes = (value) => scaled(value, { B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 });
 export const duration = (seconds) => scaled(seconds, { ms: 0.001, s: 1, min: 60, h: 3600, d: 86400 });
+export const latency = (seconds) => (seconds < 0.001 ? scaled(seconds, { µs: 1e-6 }) : duration(seconds));
 
 export function time(seconds) {
   const date = new Date(seconds * 1000);

@@ -1,8 +1,9 @@
 // Polls the node's status and shows whether the node is ready.
 
 import { drawCharts, record, recordGap } from "./charts.js";
-import { badge, capitalized, count, duration, element, show, time } from "./elements.js";
+import { badge, capitalized, count, duration, notice, show, time } from "./elements.js";
 import { backupHasFailed, exchangeName, hasQuarantine, showSections } from "./sections.js";
+import { showNoStatements, showSlowStatements, showStatements } from "./statements.js";
 
 const INTERVAL_MS = 1000;
 const TIMEOUT_MS = 5000;
@@ -12,15 +13,20 @@ const HEADERS = { "X-Requested-With": "fetch" };
 const REFUSALS = [401, 403, 429];
 // fetch rejects a relative URL if the page's own URL contains a password.
 const STATUS_URL = new URL("status.json", location.origin + location.pathname);
+const STATEMENTS_URL = new URL("statements.json", STATUS_URL);
+const STATEMENTS_INTERVAL_MS = 2000;
 
 const main = document.querySelector("main");
 let name = "exdbsql";
 let takenAt = null;
+let areStatementsDue = true;
+
+const request = (url) => fetch(url, { headers: HEADERS, signal: AbortSignal.timeout(TIMEOUT_MS) });
 
 async function poll() {
   let status;
   try {
-    const response = await fetch(STATUS_URL, { headers: HEADERS, signal: AbortSignal.timeout(TIMEOUT_MS) });
+    const response = await request(STATUS_URL);
     if (REFUSALS.includes(response.status)) {
       const [reason] = (await response.text()).split("\n");
       showFailure("Access denied", `${capitalized(reason)}.`, "Reload the page to log in again.");
@@ -34,6 +40,16 @@ async function poll() {
   }
   setTimeout(poll, INTERVAL_MS);
   if (status) showStatus(status);
+  if (status && areStatementsDue && !document.hidden) pollStatements();
+}
+
+// This request can wait for other nodes, and costs each of them work. The status does not wait for it.
+async function pollStatements() {
+  areStatementsDue = false;
+  const report = await request(STATEMENTS_URL).then((response) => (response.ok ? response.json() : null)).catch(() => null);
+  setTimeout(() => (areStatementsDue = true), STATEMENTS_INTERVAL_MS - INTERVAL_MS);
+  if (report) showStatements(report);
+  else showNoStatements();
 }
 
 function showStatus(status) {
@@ -49,11 +65,13 @@ function showStatus(status) {
   showState(status.ready ? "good" : "bad", capitalized(status.why_not_ready || "ready"));
   show("notices", ...notices(status));
   showSections(status);
+  showSlowStatements(status);
   record(status);
   drawCharts();
 }
 
-function* notices({ ready, why_not_ready, cluster, backup, archive, exchanges, sites, discarded_files, failed_tasks }) {
+function* notices(status) {
+  const { ready, why_not_ready, cluster, backup, archive, exchanges, sites, discarded_files, failed_tasks } = status;
   const offline = cluster?.members.filter((member) => member.state === "offline") ?? [];
   if (!ready) {
     const detail = cluster?.waits_for ? `It waits for ${cluster.waits_for}.` : "";
@@ -62,6 +80,10 @@ function* notices({ ready, why_not_ready, cluster, backup, archive, exchanges, s
     const ids = offline.map((member) => member.node_id).join(", ");
     const subject = offline.length === 1 ? `Node ${ids} is` : `Nodes ${ids} are`;
     yield notice("warn", `${subject} offline.`, "The cluster has a quorum and accepts writes.");
+  }
+  for (const warning of status.warnings ?? []) {
+    const [headline, ...rest] = warning.split(/(?<=\.) /);
+    yield notice("warn", headline, rest.join(" "));
   }
   if (discarded_files?.length) {
     yield notice("warn", "This node has discarded rows.", `Check and remove ${discarded_files.join(", ")} in its state_dir.`);
@@ -93,10 +115,6 @@ function showFailure(state, headline, advice) {
 function showState(tone, text) {
   show("state", badge(tone, text));
   document.title = `${text} · ${name}`;
-}
-
-function notice(tone, headline, detail) {
-  return element("p", `notice ${tone}`, element("strong", "", headline), ` ${detail}`);
 }
 
 addEventListener("resize", drawCharts);

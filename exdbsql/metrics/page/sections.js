@@ -1,4 +1,4 @@
-// Renders the summary, the nodes, the sites, the tables, the scheduled exchanges and the slow statements of a status.
+// Renders the summary, the nodes, the sites, the tables and the scheduled exchanges of a status.
 
 import { UNKNOWN, badge, bytes, capitalized, count, duration, element, muted, number, show, time } from "./elements.js";
 
@@ -26,8 +26,6 @@ export function showSections(status) {
   show("tables", status.tables.length ? tablesByKind(status) : muted("The database has no tables."));
   document.getElementById("schedules").hidden = !status.exchanges.length;
   show("exchanges", table(EXCHANGE_COLUMNS, [element("tbody", "", ...status.exchanges.map(exchangeRow))]));
-  const slow = status.slow_statements.map(slowStatement);
-  show("slow", ...(slow.length ? slow : [muted("No statement has been slow since the node started.")]));
 }
 
 const ago = (seconds) => `${duration(Math.max(1, Math.round(seconds)))} ago`;
@@ -38,7 +36,8 @@ function card(title, figure, detail, tone = "") {
 
 function clusterCards({ quorum, members, leader, term }) {
   const ranks = members.filter(({ rank }) => rank).map((member) => (member.counts ? member.rank : 0)).join(" + ");
-  const sum = `Ranks ${ranks}\n${quorum.needed_rank} needed`;
+  const margin = quorum.tolerated_failures === null ? "" : `\n${count(quorum.tolerated_failures, "more voter").replace(/^0/, "No")} may fail`;
+  const sum = `Ranks ${ranks}\n${quorum.needed_rank} needed${quorum.has_quorum ? margin : ""}`;
   const tone = quorum.present_rank < quorum.total_rank ? "warn" : "good";
   return [
     card("Quorum", `${quorum.present_rank} of ${quorum.total_rank}`, sum, quorum.has_quorum ? tone : "bad"),
@@ -179,10 +178,4 @@ function exchangeRow(one) {
     one.last_success ? time(one.last_success) : "None yet",
     ...[one.rows, one.failures, one.conflicts].map(number),
   ]);
-}
-
-function slowStatement(one) {
-  const about = muted(` at ${time(one.finished_at)} · ${one.user} in ${one.database} · pid\u00a0${one.pid}`);
-  const heading = element("p", "", element("b", "", duration(one.duration_ms / 1000)), about);
-  return element("article", "", heading, element("pre", "", one.query));
 }

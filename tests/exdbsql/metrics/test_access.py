@@ -27,16 +27,25 @@ def url(database, admin):
 
 
 def test_only_addresses_and_known_names_pass_the_host_check(url):
-    for host in ("localhost", "LOCALHOST.:1", "db.example:443", "[::1]:80", "192.0.2.1"):
-        assert get(url + "health", Host=host).status == 200, host
+    for host in ("localhost", "LOCALHOST.:1", "db.example:443", "[::1]:80", "192.0.2.1", "[fd00::1]:5700"):
+        assert get(url + "metrics", ANN, Host=host).status == 200, host
     for host in ("other.example", "127.0.0.1.example", "db.example.example", "a@localhost", "localhost:x", "[::1"):
-        for path in ("", "health", "metrics"):
+        for path in ("", "metrics", "status.json", "statements.json"):
             assert get(url + path, ANN, Host=host).status in (400, 403), host
     assert "allowed_hosts" in get(url, Host="other.example").text
 
 
+def test_a_probe_may_name_any_host_but_then_gets_no_reason(http):
+    for host in ("10.0.0.7:5700", "exdbsql_backend", "balancer.example", ""):
+        assert get(http.url + "health", Host=host)[:2] == (200, "ok\n")
+        assert get(http.url + "ready", Host=host)[:2] == (200, "ready\n")
+    http.begin_shutdown()
+    assert get(http.url + "ready", Host="10.0.0.7:5700")[:2] == (503, "not ready: stopping\n")
+    assert get(http.url + "ready", Host="balancer.example")[:2] == (503, "not ready\n")
+
+
 def test_only_probes_need_no_login(url):
-    for path in ("/metrics", "/status.json", *PAGE_FILES):
+    for path in ("/metrics", "/status.json", "/statements.json", *PAGE_FILES):
         reply = get(url + path[1:])
         assert reply.status == 401
         assert reply.headers["WWW-Authenticate"].startswith("Basic ")

@@ -48,7 +48,8 @@ def test_untimed_calls_count_and_survive_a_reset(http, admin, database, monkeypa
     assert statements.histogram() == (counts, pytest.approx(sum_s, abs=2e-6))
 
 
-def test_served_statements_failures_and_commits_count_once(http, admin, service):
+@pytest.mark.parametrize("prepare", [False, True])
+def test_served_statements_failures_and_commits_count_once(http, admin, service, prepare):
     with closing(psycopg.connect(f"postgresql://exdb@{service.address}/test?sslmode=disable", autocommit=True)) as one:
         for sql, counted in 2 * [
             ("BEGIN", 0),
@@ -56,11 +57,12 @@ def test_served_statements_failures_and_commits_count_once(http, admin, service)
             ("UPDATE salary SET amount = 1", 1),
             ("COMMIT", 1),
             ("UPDATE salary SET amount = 2", 1),
+            ("SELECT amount FROM salary WHERE id = 1", 1),
             ("SET application_name = 'a'", 1),
             ("SELECT generate_series(1, 30000)", 1),
         ]:
             before = total(http)
-            one.execute(sql)
+            one.execute(sql, prepare=prepare)
             assert total(http) - before == counted, sql
         before = total(http)
         with pytest.raises(psycopg.IntegrityError):
