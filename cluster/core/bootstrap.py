@@ -295,7 +295,13 @@ class Bootstrap:
             for i, (hello, _) in self.facts.items()
             if hello.members
             and (hello.phase == WAITING or (hello.phase == FOUNDED and lineage.is_first(hello.lineage)))
+            and not self._has_other_addresses(hello)
         }
+
+    def _has_other_addresses(self, hello: Hello) -> bool:
+        """Provisional IDs are positions in a list. A node with another list could answer in place of one with data."""
+        config = self.core.config
+        return config.has_provisional_id and bool(hello.members) and hello.members != config.members
 
     def may_hold_data(self) -> list[int]:
         """The listed nodes that have not answered that they are empty."""
@@ -567,6 +573,9 @@ class Bootstrap:
         mine = self._own_ranks()
         lists = {i: {m.node_id: m.rank for m in f.hello.members} for i, f in self.facts.items()}
         others = [f"node {i} with {_ranks(ranks)}" for i, ranks in sorted(lists.items()) if ranks not in ({}, mine)]
+        if strangers := sorted(i for i, fact in self.facts.items() if self._has_other_addresses(fact.hello)):
+            lists_of = (f"node {i} with {','.join(m.addr for m in self.facts[i].hello.members)}" for i in strangers)
+            return f"; started with different addresses: {', '.join(lists_of)}"
         if not others:
             return ""
         return f"; started with different lists of nodes and ranks: {', '.join(others)}, this node with {_ranks(mine)}"

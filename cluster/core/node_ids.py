@@ -64,8 +64,11 @@ class NodeIds:
         return next((one for one in candidates if one not in taken and one < MAX_MEMBERS), None)
 
     def assign(self, request: IdRequest, members: Collection[Member], sites: Collection[int]) -> None:
-        """Apply a request. It also records the voters' addresses, so that their IDs stay taken after a removal."""
-        voters = {member.addr: member.node_id for member in members if member.rank and member.addr}
-        self.assigned = {addr: one for addr, one in self.assigned.items() if one not in voters.values()} | voters
+        """Apply a request. It also records the members' IDs, so that they stay taken after a removal.
+
+        A member of rank 0 may be a site, whose ID must not pass to a voter with its address.
+        """
+        listed = {(one.addr if one.rank else "") or f"node {one.node_id}": one.node_id for one in members}
+        self.assigned = {addr: one for addr, one in self.assigned.items() if one not in listed.values()} | listed
         if (node_id := self.choose(request, members, sites)) is not None:
             self.assigned[request.addr] = node_id

@@ -361,6 +361,8 @@ class Runtime:
             self.failure = failure
             if failure.sqlstate == DISK_FULL:  # the writer's own advice is for a commit
                 failure.hint = "Free disk space and restart the node. It then catches up from the other nodes."
+            elif isinstance(failure, DuplicateNodeIdError) and self.replica.config.has_provisional_id:
+                failure.hint = "The ID was provisional. If this repeats, give all nodes the same list."
             log.error("node %d stops: %s", self.node_id, failure)
         self.ready_loop.ended = True
         self._finished.set()

@@ -23,7 +23,7 @@ def use_certificates(values: dict[str, Any], folder: Path) -> None:
             "It needs ca.crt, and node.crt and node.key or tls.crt and tls.key. exdbsql certs DIR --create writes them.",
         )
     sql, cluster = values.setdefault("sql", {}), values.setdefault("cluster", {})
-    values["sql"] = sql = {"ssl_cert_file": str(certificate), "ssl_key_file": str(key), "require_ssl": True} | sql
+    values["sql"] = sql = {"ssl_cert_file": str(certificate), "ssl_key_file": str(key)} | sql
     tls = {"cert_file_pem": str(certificate), "pkey_file_pem": str(key), "ca_file": str(authority)}
     network = cluster.setdefault("nwparams", {})
     network["ssl_params"] = tls | {"check_hostname": True} | network.get("ssl_params", {})

@@ -90,6 +90,8 @@ def ask_for_identity(own: Address, founders: Sequence[Address], credentials: Clu
     for thread in [PROCESS.start("discovery", ask, founder) for founder in answers]:
         thread.join()
     clustered = [one for one in answers.values() if isinstance(one, Discovery) and one.cluster and one.members]
+    if len(ready := {one.cluster for one in clustered if isinstance(one.assigned, int)}) > 1:
+        return f"the listed nodes belong to different clusters: {', '.join(f'{one:016x}' for one in sorted(ready))}"
     for answer in clustered:
         if isinstance(answer.assigned, int):
             return Identity(answer.assigned, _members(answer))

@@ -78,7 +78,7 @@ def _ignored_by_node(folder: Path, node_id: int, is_disk: bool) -> tuple[str, st
     if _has_checkpoint(folder) or _is_staged(folder / "restored"):
         return (
             f"{folder} holds a standalone database, but the server is configured as a node ([cluster] or --join)",
-            "Serve it without a cluster. To make it a cluster, run exdbsql backup, and then exdbsql restore FILE -c.",
+            "Serve it without a cluster. To make it one, run exdbsql backup, and exdbsql restore with --join or -c.",
         )
     others = {
         other: path

@@ -94,11 +94,18 @@ class JoiningNode:
         return outcome
 
     def first_node_config(self) -> NodeConfig:
-        """The configuration of node 0 in a cluster of which it is the only member."""
+        """The configuration of node 0 in a cluster of which it is the only member.
+
+        Only the first founder gets it, because a restore on two machines would create two clusters.
+        """
         try:
-            return self._config(own_address(self._founders, self._advertised, None), Identity(0))
+            own = own_address(self._founders, self._advertised, None)
         except UnresolvedError as names:
             raise invalid(f"cannot resolve {names}", "Name this node's address with --advertise.") from None
+        if own != self._founders[0]:
+            hint = f"Restore it on {self._founders[0]}, and start the other nodes empty."
+            raise invalid(f"only the first node of the sorted list takes a backup, and this is {own}", hint)
+        return self._config(own, Identity(0))
 
     def _attempt(self, stored: Identity | None) -> NodeConfig | str:
         recorded = cluster_address(stored.listed.addr) if stored and stored.listed else None
@@ -120,6 +127,7 @@ class JoiningNode:
         for address in own, _listen(cluster, Address(host, own.port)):
             self._require_protection(address)
         sql.setdefault("activity_scope", "cluster")
+        sql.setdefault("require_ssl", "ssl_cert_file" in sql and not self._no_tls)
         self._options.choose_sql_address(sql, Address(host, max(own.port - _PORT_DISTANCE, 0)))
         if not own.is_loopback:
             require_password(sql, own)
@@ -141,6 +149,8 @@ class JoiningNode:
         if is_cluster_port and not (cluster.get("secret") or cluster.get("secret_file")):
             hint = "Set EXDBSQL_CLUSTER_SECRET or EXDBSQL_CLUSTER_SECRET_FILE to the same secret on all nodes."
             raise exposed(address, "a cluster secret", hint)
+        if is_cluster_port and cluster.get("secret_required") is False:
+            raise exposed(address, "a cluster secret", "Unset EXDBSQL_CLUSTER_SECRET_REQUIRED.")
         require_password(dict(sql), address)
         has_peer_tls = not is_cluster_port or cluster.get("nwparams", {}).get("ssl_params")
         if not (self._no_tls or (has_peer_tls and sql.get("ssl_cert_file"))):
@@ -153,6 +163,6 @@ class JoiningNode:
 
 def _listen(section: dict[str, Any], default: Address) -> Address:
     """Complete the key ``listen``, whose variable may be missing or lack the port."""
-    address = parse_address(section.get("listen", str(default)), default_port=default.port, lowest_port=0)
+    address = parse_address(section.get("listen") or str(default), default_port=default.port, lowest_port=0)
     section["listen"] = str(address)
     return address

@@ -32,19 +32,22 @@ def founders_in(text: str) -> list[Address]:
 
 
 def own_address(founders: Sequence[Address], advertised: Address | None, recorded: Address | None) -> Address:
-    """This node's cluster address, spelled as in `founders` if it is one of them.
+    """This node's cluster address.
 
     `recorded` is its address in the membership file. It decides where this machine's interfaces do not.
 
     Raises:
-        InterfaceError: no entry or several entries name this machine.
+        InterfaceError: no entry or several entries name this machine, or `advertised` spells one differently.
         UnresolvedError: the answer depends on a name that does not resolve.
     """
     if advertised is not None:
         if advertised in founders or advertised == recorded:
             return advertised
         numbers = _resolve(advertised)
-        return next((one for one in founders if one.port == advertised.port and numbers & _resolve(one)), advertised)
+        for one in founders:  # Accepting the other spelling would make the node's identity depend on DNS.
+            if one.port == advertised.port and numbers & _resolve(one):
+                raise invalid(f"--advertise {advertised} is listed in --join as {one}", f"Write --advertise {one}.")
+        return advertised
     resolved = {one: _resolve(one) for one in founders}
     local = [one for one in founders if any(map(_is_local, resolved[one]))]
     if recorded is not None and (len(local) != 1 or _is_further_node_here(recorded, founders)):

@@ -33,6 +33,7 @@ from exdbsql.schema.files.local_paths import local_path
 log = logging.getLogger("exdbsql.server")
 
 _CONFIGURATIONS: Final = ("node*.toml", "deployment.json")
+_LONGEST_DELAY_S: Final = 30.0
 
 
 def serve_folder(
@@ -61,6 +62,7 @@ def serve_folder(
 
 def _serve_node(options: FolderOptions, join: JoinOptions, run: Callable[[NodeConfig], None], until_eof: bool) -> None:
     node, pause = JoiningNode(options, join), _pause_until_eof if until_eof else time.sleep
+    delay_s = RETRY_S
     while True:
         config = node.wait_for_config(pause)
         try:
@@ -68,7 +70,8 @@ def _serve_node(options: FolderOptions, join: JoinOptions, run: Callable[[NodeCo
         except DuplicateNodeIdError:
             if not node.is_provisional or stored_identity(options.folder):
                 raise
-        pause(RETRY_S)  # A cluster has appeared, and may have another ID for this address.
+        pause(delay_s)  # A cluster has appeared, and may have another ID for this address.
+        delay_s = min(delay_s * 3, _LONGEST_DELAY_S)
 
 
 def _pause_until_eof(seconds: float) -> None:
@@ -91,14 +94,6 @@ def _run(config: NodeConfig, *, initialize: Initializer | None, until_eof: bool)
 
 def _node_directory(folder: Path) -> Path:
     path = local_path("DIR", folder).expanduser().resolve()
-    if any(path.glob("*.checkpoint")) or any(path.glob("*.wal")):
-        if _is_node_storage(path):
-            raise InterfaceError(f"directory {str(folder)!r} is a part of a node's", hint=f"Give {path.parent}.")
-        raise InterfaceError(
-            f"directory {str(folder)!r} holds a standalone database, which --join would not serve",
-            hint="Start it without --join. To make it the first node, run exdbsql backup, and then "
-            "exdbsql restore FILE NEW_DIR with the same --join.",
-        )
     return path if _has_node(path) and not _has_configuration(path) else _data_directory(folder)
 
 

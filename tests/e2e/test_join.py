@@ -124,15 +124,16 @@ def test_a_standalone_database_becomes_the_first_node(nodes):
         connection.execute("INSERT INTO l VALUES (5)")
         connection.execute("INSERT INTO t DEFAULT VALUES")
         connection.commit()
-    assert "holds a standalone database" in run("serve", old, *nodes.options(1)).output
-    nodes.start(0, 2)
+    nodes.start(1, 2)
     assert run("backup", old, backup).exit_code == 0
-    assert "is not empty" in run("restore", backup, old, *nodes.options(1)).output
-    assert run("restore", backup, nodes.folder / "1", *nodes.options(1)).exit_code == 0
-    nodes.start(1)
+    assert "is not empty" in run("restore", backup, old, *nodes.options(0)).output
+    assert "only the first node" in run("restore", backup, nodes.folder / "3", *nodes.options(1)).output
+    assert run("restore", backup, nodes.folder / "0", *nodes.options(0)).exit_code == 0
+    assert "holds a standalone database" in run("serve", old, "--port", 0, *nodes.options(0)).output
+    nodes.start(0)
     nodes.wait_ready(0, 1, 2)
-    assert nodes.ids(1) == {1: 0, 2: 2, 0: 3}
-    nodes.sql(0, "INSERT INTO t DEFAULT VALUES")
+    assert nodes.ids(1) == {0: 0, 1: 1, 2: 2}
+    nodes.sql(1, "INSERT INTO t DEFAULT VALUES")
     assert nodes.sql(2, "SELECT count(DISTINCT n) FROM t") == [(2,)]
-    assert nodes.sql(1, "SELECT n FROM l") == [(5,)]
-    assert "--join" in run("serve", nodes.folder / "1").output
+    assert nodes.sql(0, "SELECT n FROM l") == [(5,)]
+    assert "--join" in run("serve", nodes.folder / "0").output

@@ -293,3 +293,17 @@ def test_a_recovering_node_keeps_the_newer_list_that_it_left_with() -> None:
     cluster.run_exactly_until(lambda: phases(cluster)[2] == "normal")
     assert 2 not in cluster.markers
     cluster.run(lambda: 2 in cluster.markers)
+
+
+def test_a_node_with_another_list_does_not_answer_for_a_listed_one() -> None:
+    cluster, listed = Cluster(), members(1, 1, 1)
+    options = {"founds_with_all": True, "has_provisional_id": True}
+    for node_id in (0, 1):
+        cluster.start(node_id, listed, **options)
+    cluster.start(2, (*listed[:2], Member(2, "other:2002", 1)), **options)
+    cluster.run(for_ms=5000)
+    assert set(phases(cluster).values()) == {"waiting"}
+    assert "started with different addresses: node 2 with" in cluster.nodes[0].status().waiting_for
+    cluster.crash(2)
+    cluster.start(2, listed, **options)
+    cluster.run(cluster.all_ready)

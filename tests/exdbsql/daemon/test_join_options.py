@@ -49,7 +49,6 @@ def test_the_list_is_sorted_by_number():
         ("db1,db3,unknown", None, "unknown", "unknown"),
         ("db2,db2:5601", None, "db2:5601", "db2:5601"),
         ("db1,db2,db3", None, "db2:5601", "db2:5601"),
-        ("db1,db2,db3", "192.0.2.3", None, "db3"),
         ("db1,db2,db3", "192.0.2.3:5601", None, "192.0.2.3:5601"),
         ("db1,db2,db3", "db4", "db2", "db4"),
     ],
@@ -87,6 +86,8 @@ def test_a_moved_cluster_dials_the_new_addresses():
         ("--join 127.0.0.1 --advertise 127.0.0.1", {"EXDBSQL_HTTP_LISTEN": "0.0.0.0"}, "requires a password"),
         ("--join db1,db3 --no-tls", SECRET | PASSWORD, "no address of --join belongs to this machine"),
         ("--join db2,db2:5601 --no-tls", SECRET | PASSWORD, "several addresses"),
+        ("--join db1,db3 --advertise 192.0.2.3 --no-tls", SECRET | PASSWORD, "is listed in --join as db3:5600"),
+        ("--join db2 --no-tls", SECRET | PASSWORD | {"EXDBSQL_CLUSTER_SECRET_REQUIRED": "false"}, "a cluster secret"),
         ("--join db1,DB1:5600", {}, "lists db1:5600 twice"),
         ("--join db1,,db2", {}, "the host is missing"),
         ("--join db2 --advertise 0.0.0.0", {}, "not the name or IP address of a host"),
@@ -111,7 +112,7 @@ def test_the_certificate_folder_protects_all_ports(tmp_path):
     assert "already exists" in run("certs", tmp_path, "--create", "db1").output
     for name in "crt", "key":
         (tmp_path / f"node.{name}").rename(tmp_path / f"tls.{name}")
-    options = JoinOptions("db1,db2:6600", certs=str(tmp_path))
+    options = JoinOptions("db3,db2:6600", certs=str(tmp_path))
     config = JoiningNode(FolderOptions(tmp_path / "data"), options).first_node_config()
     params = config.cluster.parameters()
     listening = [section.listen for section in (config.sql, config.cluster, config.http)]
