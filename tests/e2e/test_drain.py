@@ -78,6 +78,7 @@ def test_unfinished_work_outlasts_the_idle_sessions(tmp_path, is_standalone):
         block, waiter, piped, copier, holder, reader, idle = (stack.enter_context(connect(cluster)) for _ in range(7))
         native, native_reader, native_copier = (stack.enter_context(closing(cluster.connect(0))) for _ in range(3))
         block.execute("BEGIN; INSERT INTO t VALUES (1); SELECT pg_advisory_xact_lock(1)")
+        waiter.execute("SET lock_timeout = '60s'")  # or a failed test would wait for its thread
         waiting = pool.submit(waiter.execute, "INSERT INTO t SELECT 2 FROM (SELECT pg_advisory_xact_lock(1)) l")
         eventually(lambda: idle.execute("SELECT 1 FROM pg_locks WHERE NOT granted").fetchall())
         native.autocommit = False
