@@ -18,7 +18,7 @@ from exdbsql.database.database import Database
 from exdbsql.metrics import prometheus
 from exdbsql.metrics.access import AccessRules, check_connect
 from exdbsql.metrics.statements import statements_report
-from exdbsql.monitoring.readiness import INITIALIZING, STOPPING
+from exdbsql.monitoring.readiness import INITIALIZING
 from exdbsql.monitoring.statements import BOUNDS_S
 from exdbsql.monitoring.status import database_status
 from exdbsql.monitoring.status_types import Status
@@ -55,12 +55,11 @@ class Routes:
     Only ``/statements.json`` waits for other nodes. It does so in `gatherers`, so that it delays no other path.
 
     Attributes:
-        is_stopping: makes the node report that it is not ready.
-        is_initializing: the same, until the node has prepared its database.
+        is_initializing: makes the node report that it is not ready, until it has prepared its database.
     """
 
     def __init__(self, database: Database, rules: AccessRules, workers: Workers, gatherers: Workers) -> None:
-        self.is_stopping = self.is_initializing = False
+        self.is_initializing = False
         self._database = database
         self._rules = rules
         self._workers, self._gatherers = workers, gatherers
@@ -125,8 +124,8 @@ class Routes:
 
     def _status(self, role: str, *, tables: bool = True) -> Status:
         status = database_status(self._database, role, tables=tables)
-        if self.is_stopping or (self.is_initializing and status.ready):
-            return replace(status, ready=False, why_not_ready=STOPPING if self.is_stopping else INITIALIZING)
+        if self.is_initializing and status.ready:
+            return replace(status, ready=False, why_not_ready=INITIALIZING)
         return status
 
 

@@ -89,10 +89,6 @@ class HttpService:
         """Let ``/ready`` pass, after a start with `is_initializing`."""
         self._routes.is_initializing = False
 
-    def begin_shutdown(self) -> None:
-        """Make ``/ready`` fail from now on. The port stays open."""
-        self._routes.is_stopping = True
-
     def close(self) -> None:
         """Close the port and its connections. Repeated calls have no effect."""
         if self._thread.is_alive():

@@ -35,11 +35,11 @@ def test_only_addresses_and_known_names_pass_the_host_check(url):
     assert "allowed_hosts" in get(url, Host="other.example").text
 
 
-def test_a_probe_may_name_any_host_but_then_gets_no_reason(http):
+def test_a_probe_may_name_any_host_but_then_gets_no_reason(http, database):
     for host in ("10.0.0.7:5700", "exdbsql_backend", "balancer.example", ""):
         assert get(http.url + "health", Host=host)[:2] == (200, "ok\n")
         assert get(http.url + "ready", Host=host)[:2] == (200, "ready\n")
-    http.begin_shutdown()
+    database.is_stopping = True
     assert get(http.url + "ready", Host="10.0.0.7:5700")[:2] == (503, "not ready: stopping\n")
     assert get(http.url + "ready", Host="balancer.example")[:2] == (503, "not ready\n")
 
