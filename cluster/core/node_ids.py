@@ -1,4 +1,4 @@
-"""The node IDs that the log assigns to addresses, for nodes that start without one (feature level 5).
+"""The node IDs that the log assigns to addresses, for nodes that start without one.
 
 1. A member's address has the member's ID.
 2. Any other address keeps the ID that it was assigned, so a repeated request and a node that returns get the same one.

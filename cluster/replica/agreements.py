@@ -13,7 +13,7 @@ Only log entries change this state, so it is identical on all nodes (R2).
 - Feature level: the highest activated level applies (cluster/features.py).
 - Preferred leaders: the last list applies (cluster/host/placement.py). It needs level 5. A node stays listed when it
   leaves, because it may return.
-- Node IDs: see cluster/core/node_ids.py.
+- Node IDs: see cluster/core/node_ids.py. Assignments need level 5.
 """
 
 from collections import defaultdict, deque

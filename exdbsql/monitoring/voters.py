@@ -2,24 +2,26 @@
 
 from collections.abc import Collection, Iterable, Mapping
 from itertools import accumulate
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.health_states import FULL, HEALTHY, SLOW
 from exdbsql.cluster.core.phases import NORMAL
-from exdbsql.cluster.replica.status import ReplicaStatus
+
+if TYPE_CHECKING:  # An embedded database without a cluster must not load consensus.
+    from exdbsql.cluster.replica.status import ReplicaStatus
 
 _SAVING: Final = (HEALTHY, FULL, SLOW)
 """The states of health in which a voter saves and acknowledges new entries. A recovering node is catching up."""
 
 
-def available_nodes(status: ReplicaStatus, health: Mapping[int, str]) -> set[int]:
+def available_nodes(status: "ReplicaStatus", health: Mapping[int, str]) -> set[int]:
     """The nodes on which a quorum could rely now. `health` has the states of the connected ones."""
     available = {node_id for node_id, state in health.items() if state in _SAVING} - status.without_memory
     return available if status.phase == NORMAL else available - {status.node_id}
 
 
-def tolerated_failures(status: ReplicaStatus, available: Collection[int], *, has_quorum: bool) -> int | None:
+def tolerated_failures(status: "ReplicaStatus", available: Collection[int], *, has_quorum: bool) -> int | None:
     """The number of available voters that may fail, whichever they are. It is None under a `quorumCallback`.
 
     During a change of members, both lists must keep their quorum (R7).
