@@ -1,6 +1,6 @@
 """Lets the clients of a node finish their work before it stops.
 
-1. The node hands over the leadership at once. It votes and commits until the end.
+1. The node hands over the leadership as soon as it can (cluster/host/placement.py). It votes and commits until the end.
 2. For `delay` seconds it serves as before, so that load balancers can notice that it is not ready.
 3. It closes the SQL port. Clients and proxies take a refused connection to another node, but often not a refused login.
 4. For at most `timeout` seconds, it ends each session that has had no work for `IDLE_S`. In the last `LAST_CALL_S`, it

@@ -51,11 +51,12 @@ def refuse_ignored_data(folder: Path, node_id: int | None, *, is_disk: bool, is_
 
 def _ignored_by_standalone(folder: Path, is_disk: bool, is_named: bool) -> tuple[str, str] | None:
     is_durable, is_restored = _has_checkpoint(folder), _is_staged(folder / "restored")
-    if is_durable if is_disk else is_restored and is_named:
+    finds_own_data = is_durable if is_disk else is_restored and is_named
+    if finds_own_data:
         return None
     if is_durable:
         return _needs_disk(folder)
-    if not (is_disk or is_named):  # such a server has no directory
+    if not (is_disk or is_named):  # Only a durable database can be meant for an in-memory server without a state_dir.
         return None
     if is_restored:
         return _needs_memory(folder / "restored")
@@ -83,7 +84,7 @@ def _ignored_by_node(folder: Path, node_id: int, is_disk: bool) -> tuple[str, st
     others = {
         other: path
         for other, path in _nodes_in(folder).items()
-        if other != node_id and (_is_staged(path) or _has_joined(folder, other))
+        if other != node_id and _is_staged(path) != _has_joined(folder, other)  # With both, it runs in memory.
     }
     if len(others) == 1 and not durable.exists():
         ((other, path),) = others.items()

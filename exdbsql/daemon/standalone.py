@@ -22,6 +22,7 @@ from exdbsql.common.address import DEFAULT_SQL_PORT, Address, parse_address
 from exdbsql.daemon.config import NodeConfig
 from exdbsql.daemon.folder_options import FolderOptions, checked
 from exdbsql.daemon.identity import stored_identity
+from exdbsql.daemon.ignored_data import refuse_ignored_data
 from exdbsql.daemon.join import RETRY_S, JoiningNode, JoinOptions
 from exdbsql.daemon.ports import LOOPBACK
 from exdbsql.daemon.serve import Initializer, serve
@@ -94,6 +95,8 @@ def _run(config: NodeConfig, *, initialize: Initializer | None, until_eof: bool)
 
 def _node_directory(folder: Path) -> Path:
     path = local_path("DIR", folder).expanduser().resolve()
+    if any(path.glob("*.checkpoint")):  # The check of the opening would come only after the wait for an ID.
+        refuse_ignored_data(path, 0, is_disk=True, is_named=True)
     return path if _has_node(path) and not _has_configuration(path) else _data_directory(folder)
 
 

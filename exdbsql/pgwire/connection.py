@@ -72,6 +72,9 @@ class PostgresConnection(ScheduledConnection[bytes]):
         elif self._session.copying is not None:
             self._session.cancel()
 
+    def _has_work(self) -> bool:
+        return super()._has_work() or self._handler.is_within_message
+
     def _refuse(self, error: Error) -> None:
         if not self._is_closing:
             self._write(backend.error_response(error, "FATAL", self._output.encoding))

@@ -79,6 +79,11 @@ class MessageReader:
         self._buffer = bytearray()
         self._needed = 0
 
+    @property
+    def is_within_message(self) -> bool:
+        """Whether only a part of the last message has arrived."""
+        return bool(self._buffer)
+
     def feed(self, data: bytes) -> list[tuple[int, bytes, int]]:
         """For each message that `data` completes, return its type, its body, and the type of the next message.
 

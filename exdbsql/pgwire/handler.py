@@ -90,6 +90,11 @@ class MessageHandler:
                 break
         return output.take() if output.must_flush or len(output.buffer) >= BUFFERED_BYTES else b""
 
+    @property
+    def is_within_message(self) -> bool:
+        """Whether the client is still sending a message."""
+        return self._reader.is_within_message
+
     def outlives_client(self, data: bytes) -> bool:
         """The protocol cannot ask for the outcome of a commit."""
         return False

@@ -13,6 +13,7 @@ handler passes long work to the pool through the connection's :class:`~exdbsql.s
 
 import asyncio
 import os
+import select
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable
@@ -328,10 +329,17 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
             self.end(error)
 
     def _has_work(self) -> bool:
-        """Whether a request, a transaction, a COPY or a result is unfinished."""
-        if self._is_running or self._queue or not self._may_write:
+        """Whether a request, a transaction, a COPY or a result is unfinished, or an advisory lock guards other work."""
+        if self._is_running or self._queue or not self._may_write or self._has_unread_input():
             return True
-        return self._session.state != "idle" or bool(self._session.block.cursors)
+        session = self._session
+        return session.state != "idle" or bool(session.block.cursors or session.coordination.advisory)
+
+    def _has_unread_input(self) -> bool:
+        """After a stall, the loop runs its posted calls before it reads the sockets."""
+        poll = select.poll()
+        poll.register(self._descriptor, select.POLLIN)
+        return bool(poll.poll(0))
 
     def _awaits_events(self) -> bool:
         """Whether the running request only waits for what other sessions commit, and so need never end."""

@@ -81,7 +81,7 @@ class ClientConnection(ScheduledConnection[Request]):
                 return
 
     def _has_work(self) -> bool:
-        return super()._has_work() or self._handler.has_unread_results
+        return super()._has_work() or self._handler.has_unread_results or bool(self._reader.buffer)
 
     def _awaits_events(self) -> bool:
         match self._running:

@@ -21,6 +21,7 @@ from exdbsql.daemon.config import check_config
 from exdbsql.daemon.drain import IDLE_S
 from exdbsql.daemon.local_cluster import LocalCluster
 from exdbsql.daemon.serve import open_configured
+from exdbsql.protocol import messages
 from exdbsql.server.service import SqlService
 from exdbsql.shell.cli import main
 from forked import Popen
@@ -130,6 +131,27 @@ def test_waiting_for_events_or_for_a_login_does_not_keep_a_node_running(tmp_path
         assert late.recv(1) == b"R"
         block.execute("COMMIT")
         assert cluster.processes[0].wait(60) == 0
+
+
+def test_an_arriving_request_and_an_advisory_lock_are_unfinished_work(tmp_path):
+    with serving(tmp_path) as cluster, ExitStack() as stack:
+        sender, locker, idle = (stack.enter_context(connect(cluster)) for _ in range(3))
+        native = stack.enter_context(closing(cluster.connect(0)))
+        locker.execute("SELECT pg_advisory_lock(1)")
+        query = b"INSERT INTO t VALUES (1)\0"
+        request = messages.encode(messages.PING)
+        peers = [socket.socket(fileno=os.dup(one)) for one in (sender.fileno(), native._session._wire._socket.fileno())]
+        data = [b"Q" + struct.pack("!i", 4 + len(query)) + query, request]
+        for peer, message in zip(peers, data, strict=True):
+            stack.enter_context(peer).sendall(message[:-1])
+        idle.execute("SELECT 1")
+        begin_drain(cluster, 0)
+        assert farewell(idle) == "57P01"
+        for peer, message in zip(peers, data, strict=True):
+            peer.sendall(message[-1:])
+            assert select.select([peer], [], [], 60)[0]
+        assert [peers[0].recv(1), peers[1].recv(100)] == [b"C", messages.encode(messages.ALIVE)]
+        assert locker.execute("SELECT pg_advisory_unlock(1)").fetchall() == [(True,)]
 
 
 def test_the_timeout_rolls_a_transaction_back(tmp_path):

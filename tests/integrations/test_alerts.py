@@ -48,12 +48,12 @@ def with_members(status, change):
 
 
 def check(folder, expected, **instances):
-    """Each instance has a status for every ten minutes. Exactly the expected alerts must have fired."""
+    """Each instance has a status for every ten minutes, or None. Exactly the expected alerts must have fired."""
     series = {}
     for instance, timeline in instances.items():
         for period, status in enumerate(timeline):
             for name, labels, value in re.findall(
-                r"^(exdbsql_\w+)(?:{(.*)})? (\S+)$", exposition(status).decode(), re.MULTILINE
+                r"^(exdbsql_\w+)(?:{(.*)})? (\S+)$", exposition(status).decode() if status else "", re.MULTILINE
             ):
                 values = series.setdefault(
                     f'{name}{{job="db",instance="{instance}",{labels}}}', ["_x10"] * len(timeline)
@@ -76,6 +76,10 @@ def test_voters_that_stay_away(tmp_path, statuses):
     both = [(name, node) for name in ("VoterIsUnavailable", "NoVoterMayFail") for node in (3, 4)]
     check(tmp_path, both, a=[statuses[2]] * 2)
     check(tmp_path, [("NoQuorum", None)], a=[statuses[3]] * 2)
+
+
+def test_a_cluster_that_disappears(tmp_path, statuses):
+    check(tmp_path, [("NoNodeAnswers", None)], a=[statuses[0], None])
 
 
 def test_a_rolling_restart_and_a_single_node_raise_no_alert(tmp_path, statuses):
