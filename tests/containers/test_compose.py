@@ -125,6 +125,12 @@ def test_requests_fail_without_the_drain(project):
 def test_scripts_run_once_despite_a_crash_an_error_and_an_emptied_volume(project, tmp_path):
     script = project.scripts / "02-more.sh"
     script.write_text("psql -c 'CREATE ROLE reader'; echo halfway; sleep 600")
+    alone = project.up("db1")
+    eventually(lambda: alone.answers("/health"), deadline_s=90)
+    with pytest.raises(psycopg.OperationalError, match="not initialized"):
+        query(project.target("db1"), "SELECT 1")
+    assert project.down("db1") == 0
+
     nodes = [project.up(name) for name in NODES]
     eventually(lambda: any("halfway" in node.log for node in nodes), deadline_s=90)
     assert not any(node.answers("/ready") for node in nodes)
