@@ -25,7 +25,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.credentials.passwords import ITERATIONS, SALT_BYTES, Verifier, parse_verifier
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.model.access import SUPERUSER, Access
+from exdbsql.schema.model.access import INITIAL_ACCESS, SUPERUSER, Access
 from exdbsql.schema.threads.locks import new_lock
 
 log = logging.getLogger("exdbsql.auth")
@@ -36,8 +36,17 @@ USER_INTERVAL_S: Final = 5.0
 FAILURES_PER_SOURCE: Final = 100
 SOURCE_INTERVAL_S: Final = 0.5
 INITDB_ROLE: Final = "exdbsql_initdb"
-"""This role exists while the scripts of a container are unfinished (:mod:`exdbsql.daemon.initdb`)."""
 _SHOWN_NAME_LENGTH: Final = 128
+
+
+def has_initdb_role(access: Access) -> bool:
+    """Whether the scripts of a container are unfinished (:mod:`exdbsql.daemon.initdb`).
+
+    The role counts only if it is a superuser and the first role that was ever created. Its name alone could otherwise
+    get a database emptied that is in use.
+    """
+    role = access.roles.get(INITDB_ROLE)
+    return role is not None and role.superuser and role.id == INITIAL_ACCESS.next_role_id
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +109,7 @@ class Authenticator:
 
     def check_initialized(self, peer: Peer) -> None:
         """Raise OperationalError 57P03 unless the database is initialized or the client is local, as its scripts are."""
-        if not peer.is_local and (self.is_initializing or INITDB_ROLE in self._access().roles):
+        if not peer.is_local and (self.is_initializing or has_initdb_role(self._access())):
             raise OperationalError(
                 "the database is not initialized yet",
                 sqlstate=states.CANNOT_CONNECT_NOW,

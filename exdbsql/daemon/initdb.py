@@ -1,7 +1,7 @@
 """Creates the superuser and the database of a container, and runs its scripts, once for the whole cluster.
 
-1. The state is in the replicated dictionary. A database is *new* until its first DDL, *unfinished* while it has the
-   role `INITDB_ROLE`, and otherwise *initialized*. A restored database is therefore initialized, and no object remains.
+1. The state is in the replicated dictionary. A database is *new* if it has never had a definition, *unfinished* while
+   it has the role `INITDB_ROLE`, and otherwise *initialized*, as a restored one is. No object remains afterwards.
 2. The first DDL creates that role and the last one drops it, so the state never goes back. A node that sees an
    initialized database in its own copy needs no quorum.
 3. Any other node competes for an advisory lock. The holder catches up and reads the state again.
@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
-from exdbsql.auth.authenticator import INITDB_ROLE
+from exdbsql.auth.authenticator import INITDB_ROLE, has_initdb_role
 from exdbsql.common.address import Address
 from exdbsql.daemon.initdb_scripts import run_scripts
 from exdbsql.daemon.ports import LOOPBACK
@@ -64,7 +64,8 @@ class Initdb:
     @property
     def _is_initialized(self) -> bool:
         dictionary = self._database.dictionary
-        return dictionary.version > 0 and INITDB_ROLE not in dictionary.access.roles
+        is_new = dictionary.version == 0 and not dictionary.to_sql()
+        return not (is_new or has_initdb_role(dictionary.access))
 
     def _try_lock(self, session: Session) -> bool:
         with suppress(Error):  # The node may have no cluster or no quorum yet.
@@ -75,11 +76,11 @@ class Initdb:
         return False
 
     def _initialize(self, session: Session) -> None:
-        if INITDB_ROLE in self._database.dictionary.access.roles:
+        if has_initdb_role(self._database.dictionary.access):
             progress.log.info("the last initialization failed or was interrupted; dropping what it has created")
             _empty(session)
         else:
-            session.execute(f"CREATE ROLE {INITDB_ROLE}")
+            session.execute(f"CREATE ROLE {INITDB_ROLE} SUPERUSER")
         self._create_account(session)
         run_scripts(self._scripts, self._environment(), check=lambda: session.execute("SELECT 1"))
         session.execute(f"DROP ROLE {INITDB_ROLE}")

@@ -95,6 +95,7 @@ def test_scripts_run_once_in_order_and_leave_nothing_else(create, scripts, tmp_p
     assert f"ignoring {SCRIPTS}/notes.txt" in server.log
 
     (scripts / "e.sql").write_text("an error")
+    query(url, "CREATE ROLE exdbsql_initdb SUPERUSER")
     backup = "EXDB_PASSWORD=$(cat $POSTGRES_PASSWORD_FILE) exdbsql backup 127.0.0.1:5500 /tmp/backup"
     assert server.execute("sh", "-c", backup).returncode == 0
     server.kill()
@@ -105,6 +106,13 @@ def test_scripts_run_once_in_order_and_leave_nothing_else(create, scripts, tmp_p
     restored.start(["exdbsql", "restore", "/tmp/backup", restored.image.environment["EXDBSQL_DATABASE_STATE_DIR"]])
     assert restored.process.wait(60) == 0
     assert query(f"{url} host={restored.start().wait_ready().address}", "SELECT count(*) FROM steps") == [(4,)]
+
+
+def test_a_database_with_a_start_up_schema_is_not_new(create, scripts):
+    (scripts / "1.sql").write_text("an error")
+    (scripts / "schema").write_text("CREATE TABLE kept (n integer)")
+    server = create(POSTGRES_PASSWORD="secret", EXDBSQL_DATABASE_SCHEMA=f"{SCRIPTS}/schema").start().wait_ready()
+    assert query(target(server, "exdb"), "TABLE kept") == []
 
 
 FAILURES = {

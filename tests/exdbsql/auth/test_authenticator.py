@@ -176,3 +176,24 @@ def test_the_busiest_source_loses_its_oldest_pending_connection():
         pending.add(connection, source)
     assert [connection.refuse.called for connection in connections] == [False, True, True, False, False]
     assert len(pending) == 3
+
+
+@pytest.mark.parametrize(
+    ("statements", "is_refused"),
+    [
+        (["CREATE ROLE exdbsql_initdb SUPERUSER"], True),
+        (["CREATE ROLE first", "DROP ROLE first", "CREATE ROLE exdbsql_initdb SUPERUSER"], False),
+        (["CREATE ROLE first", "ALTER ROLE first RENAME TO exdbsql_initdb"], False),
+    ],
+)
+def test_only_the_role_of_an_initialization_keeps_remote_clients_out(database, statements, is_refused):
+    auth = authenticator(database)
+    with database.connect() as connection:
+        for statement in statements:
+            connection.execute(statement)
+            connection.commit()
+    auth.check_initialized(LOCAL)
+    if is_refused:
+        assert failure(auth.check_initialized, REMOTE).sqlstate == "57P03"
+    else:
+        auth.check_initialized(REMOTE)
