@@ -21,6 +21,7 @@ from exdbsql.daemon.host_names import HOST_NAME
 from exdbsql.daemon.identity import Identity, ask_for_identity, stored_identity
 from exdbsql.daemon.log_writer import Output
 from exdbsql.daemon.own_address import UnresolvedError, bind_host, cluster_address, founders_in, own_address
+from exdbsql.schema.files.local_paths import local_path
 
 _IMPLIED: Final = tuple(f"EXDBSQL_CLUSTER_{key}" for key in ("NODEID", "NODES", "FOUNDING", "HUB_ONLY", "CONFINED"))
 
@@ -35,7 +36,7 @@ class JoinOptions:
 
     founders: str = ""
     advertise: str = ""
-    certs: str = ""
+    certs: Path | None = None
     no_tls: bool = False
 
     def with_variables(self, environment: Mapping[str, str]) -> "JoinOptions":
@@ -45,7 +46,8 @@ class JoinOptions:
             raise invalid(f"environment variable {JOIN_VARIABLES['no_tls']}: expected true or false, not {no_tls!r}")
         certs, without_tls = self.certs, self.no_tls
         if not (certs or without_tls):
-            certs, without_tls = texts["certs"], no_tls == "true"
+            certs = local_path(JOIN_VARIABLES["certs"], texts["certs"]) if texts["certs"] else None
+            without_tls = no_tls == "true"
         options = JoinOptions(
             self.founders or texts["founders"], self.advertise or texts["advertise"], certs, without_tls
         )
@@ -79,7 +81,7 @@ class JoiningNode:
         self._advertised = cluster_address(join.advertise) if join.advertise else None
         self._values = folder.values(ignored=_IMPLIED, reason="--join decides it")
         if join.certs:
-            use_certificates(self._values, Path(join.certs))
+            use_certificates(self._values, join.certs)
         for address in [*self._founders, self._advertised]:
             self._require_protection(address)
 

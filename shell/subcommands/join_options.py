@@ -5,6 +5,8 @@ from typing import Final, TypeVar
 
 import click
 
+from exdbsql.shell.subcommands.paths import LocalPath
+
 F = TypeVar("F", bound=Callable[..., object])
 
 _OPTIONS: Final = (
@@ -22,7 +24,10 @@ _OPTIONS: Final = (
         help="This node's cluster address, if it cannot be found in --join.  [EXDBSQL_CLUSTER_ADVERTISE]",
     ),
     click.option(
-        "--certs", default="", metavar="DIR", help="A folder from exdbsql certs --create.  [EXDBSQL_CLUSTER_CERTS]"
+        "--certs",
+        metavar="DIR",
+        type=LocalPath(),
+        help="A folder from exdbsql certs --create.  [EXDBSQL_CLUSTER_CERTS]",
     ),
     click.option("--no-tls", is_flag=True, help="Allow clear text beyond loopback.  [EXDBSQL_CLUSTER_NO_TLS=true]"),
 )

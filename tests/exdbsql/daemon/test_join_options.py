@@ -112,7 +112,7 @@ def test_the_certificate_folder_protects_all_ports(tmp_path):
     assert "already exists" in run("certs", tmp_path, "--create", "db1").output
     for name in "crt", "key":
         (tmp_path / f"node.{name}").rename(tmp_path / f"tls.{name}")
-    options = JoinOptions("db3,db2:6600", certs=str(tmp_path))
+    options = JoinOptions("db3,db2:6600", certs=tmp_path)
     config = JoiningNode(FolderOptions(tmp_path / "data"), options).first_node_config()
     params = config.cluster.parameters()
     listening = [section.listen for section in (config.sql, config.cluster, config.http)]
