@@ -32,6 +32,24 @@ def use_certificates(values: dict[str, Any], folder: Path) -> None:
             section.setdefault(f"{name}_file", str(folder / file))
 
 
+def require_name(ssl_params: dict[str, Any], host: str) -> None:
+    """Raise InterfaceError if peers would reject the certificate for `host`. Only their logs would name that cause."""
+    if ssl_params.get("check_hostname") is not True or "cert_file_pem" not in ssl_params:
+        return
+    from exdbsql.daemon.certificates import names_of
+
+    path = Path(ssl_params["cert_file_pem"])
+    try:
+        names = [name.lower() for name in names_of(path.read_text(encoding="utf-8"))]
+    except (OSError, ValueError):  # Loading the certificate reports a faulty file.
+        return
+    if host not in names and f"*.{host.partition('.')[2]}" not in names:
+        raise invalid(
+            f"certificate {path} is not valid for this node's address {host}, but only for {', '.join(names)}",
+            f"Correct the address, or run exdbsql certs DIR --add {host} and copy node.crt.",
+        )
+
+
 def create(folder: Path, names: Sequence[str], days: int) -> list[Path]:
     """Write a new authority, a certificate for `names`, a cluster secret and a password. Raises InterfaceError."""
     from exdbsql.daemon.certificates import Authority, new_key

@@ -13,7 +13,7 @@ from typing import Any, Final
 from exdbsql.cluster.host.wait_log import WaitLog
 from exdbsql.cluster.parameters import ClusterParams, NotifyCallback
 from exdbsql.common.address import Address, parse_address
-from exdbsql.daemon.certificate_folder import use_certificates
+from exdbsql.daemon.certificate_folder import require_name, use_certificates
 from exdbsql.daemon.config import ClusterSection, NodeConfig
 from exdbsql.daemon.folder_options import JOIN_VARIABLES, FolderOptions, checked, exposed, require_password
 from exdbsql.daemon.generated_files import invalid
@@ -82,7 +82,7 @@ class JoiningNode:
         self._values = folder.values(ignored=_IMPLIED, reason="--join decides it")
         if join.certs:
             use_certificates(self._values, join.certs)
-        for address in [*self._founders, self._advertised]:
+        for address in [self._advertised, *self._founders]:
             self._require_protection(address)
 
     def wait_for_config(self, pause: Callable[[float], object]) -> NodeConfig:
@@ -128,6 +128,9 @@ class JoiningNode:
         cluster |= {"nodeId": identity.node_id, "nodes": identity.nodes(own, self._founders), "founding": "all"}
         for address in own, _listen(cluster, Address(host, own.port)):
             self._require_protection(address)
+        require_name(cluster.get("nwparams", {}).get("ssl_params", {}), own.host)
+        if sql.get("admin_password") or sql.get("admin_password_file"):
+            sql.setdefault("auth", "password")
         sql.setdefault("activity_scope", "cluster")
         sql.setdefault("require_ssl", "ssl_cert_file" in sql and not self._no_tls)
         self._options.choose_sql_address(sql, Address(host, max(own.port - _PORT_DISTANCE, 0)))
@@ -149,7 +152,7 @@ class JoiningNode:
             return
         sql, cluster = self._values.get("sql", {}), self._values.get("cluster", {})
         if is_cluster_port and not (cluster.get("secret") or cluster.get("secret_file")):
-            hint = "Set EXDBSQL_CLUSTER_SECRET or EXDBSQL_CLUSTER_SECRET_FILE to the same secret on all nodes."
+            hint = "Give all nodes the same EXDBSQL_CLUSTER_SECRET, EXDBSQL_CLUSTER_SECRET_FILE or --certs folder."
             raise exposed(address, "a cluster secret", hint)
         if is_cluster_port and cluster.get("secret_required") is False:
             raise exposed(address, "a cluster secret", "Unset EXDBSQL_CLUSTER_SECRET_REQUIRED.")

@@ -68,8 +68,9 @@ def _serve_node(options: FolderOptions, join: JoinOptions, run: Callable[[NodeCo
         config = node.wait_for_config(pause)
         try:
             return run(config)
-        except DuplicateNodeIdError:
+        except DuplicateNodeIdError as error:
             if not node.is_provisional or stored_identity(options.folder):
+                error.hint = "Another process has this node's --advertise address, or a copy of its directory."
                 raise
         pause(delay_s)  # A cluster has appeared, and may have another ID for this address.
         delay_s = min(delay_s * 3, _LONGEST_DELAY_S)

@@ -169,8 +169,8 @@ def expect_refusal(machines, reason):
 
 
 def check_that_a_foreign_node_gets_no_id(machines):
-    machines.run("db4", "exdbsql certs other --create db4")
-    machines.run("db4", "cp ../admin/prod/{ca.crt,node.*} other")
+    machines.run("db4", "cp -r ../admin/prod other; exdbsql certs other --add db4")
+    machines.run("db4", "echo not-the-real-secret > other/cluster.secret")
     machines.start("db4", "exdbsql serve ./foreign --join db1,db2,db3 --certs other --advertise db4")
     machines.network.wait_for(3, lambda: machines.network.log(3, lines=1000).count("a different cluster secret") >= 3)
     assert not (machines.folder / "db4/foreign").exists()

@@ -121,6 +121,10 @@ def test_the_certificate_folder_protects_all_ports(tmp_path):
     assert (params.founding, params.tcp.ssl_params.check_hostname, config.database.is_disk) == ("all", True, True)
     assert params.secret == (tmp_path / "cluster.secret").read_text().strip()
     assert config.http.allowed_hosts == ["db2"]
+    wildcard = JoinOptions("a.example.net", "a.example.net", tmp_path)
+    assert JoiningNode(FolderOptions(tmp_path / "data"), wildcard).first_node_config().cluster.nodeId == 0
+    refused = run("serve", tmp_path / "data", "--join", "db1", "--advertise", "db4", "--certs", tmp_path)
+    assert "is not valid for this node's address db4" in refused.output
 
 
 def test_an_ipv6_node_listens_on_ipv6(tmp_path, monkeypatch):
