@@ -83,7 +83,7 @@ class LockCalls:
         )
         return cast(list[LockInfo], found) if isinstance(found, list) else []
 
-    def waits(self, check: Callable[[], None]) -> tuple[int, list[LockWait]]:
+    def waits(self, check: Callable[[], None], with_ahead: bool) -> tuple[int, list[LockWait]]:
         """The term in which this node serves the cluster's locks or 0, and the waits in its lock table."""
         service = self._listener.runtime.locks.service
         server, epoch, waits = service.server, service.epoch, list[LockWait]()
@@ -96,7 +96,7 @@ class LockCalls:
 
         owners = read(server.table.waiters)
         for start in range(0, len(owners), WAITS_PER_TURN):
-            waits += read(server.table.waits, owners[start : start + WAITS_PER_TURN])
+            waits += read(server.table.waits, owners[start : start + WAITS_PER_TURN], with_ahead)
         return epoch[0], waits
 
     def _run(self, call: Request | None, method: Callable[..., object], *arguments: object) -> None:

@@ -402,12 +402,14 @@ class LockTable:
         """The owners whose requests wait."""
         return list(self._waiting)
 
-    def waits(self, owners: Iterable[Owner]) -> list[LockWait]:
-        """What delays these owners, unless they await only the return of a loan for NOWAIT or SKIP LOCKED."""
+    def waits(self, owners: Iterable[Owner], with_ahead: bool) -> list[LockWait]:
+        """What delays these owners, unless they await only the return of a loan for NOWAIT or SKIP LOCKED.
+
+        `ahead` stays empty without `with_ahead`, because its total size is quadratic in the length of a queue.
+        """
+        ahead = self._ahead if with_ahead else lambda _: ()
         return [
-            LockWait(
-                one.owner, one.space, [hold[:2] for hold in self._holders(one)], [o.owner for o in self._ahead(one)]
-            )
+            LockWait(one.owner, one.space, [hold[:2] for hold in self._holders(one)], [o.owner for o in ahead(one)])
             for one in map(self._waiting.get, owners)
             if one is not None and one.waits
         ]

@@ -4,6 +4,7 @@ A request is ``["sessions", name, arguments]``. The arguments and the result are
 level 5 get a request, and none passes the gate of a confined site (R21).
 """
 
+import logging
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from contextlib import suppress
@@ -19,6 +20,8 @@ from exdbsql.common.workers import Workers
 from exdbsql.schema.errors import ClusterError, Error, ProtocolError
 from exdbsql.schema.threads.supervisor import Supervisor
 from exdbsql.schema.types import codec
+
+log = logging.getLogger("exdbsql.cluster")
 
 _REQUEST: Final = "sessions"
 
@@ -136,4 +139,5 @@ def _packed_result(function: Callable[..., object], data: bytes) -> bytes:
     try:
         return codec.pack(function(*codec.unpack_tuples(data)))
     except (TypeError, ValueError, LookupError) as problem:
+        log.exception("could not answer a request about sessions")
         raise ProtocolError(f"invalid request about sessions: {problem}") from problem

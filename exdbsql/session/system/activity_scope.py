@@ -15,9 +15,9 @@ from exdbsql.schema.errors import beyond_range
 from exdbsql.schema.threads.preemption import blocking, give_way
 from exdbsql.session.pids import node_of
 from exdbsql.session.session import Session
-from exdbsql.session.system.cluster_locks import ClusterLocks, lock_report
-from exdbsql.session.system.lock_status import blocking_pids, lock_status
-from exdbsql.session.system.node_activity import LOCKS, NodeActivity
+from exdbsql.session.system.cluster_locks import ClusterLocks
+from exdbsql.session.system.lock_status import blocking_pids, contested_locks, lock_status
+from exdbsql.session.system.node_activity import BLOCKERS, LOCKS, NodeActivity
 from exdbsql.session.system.session_views import VIEWS, SessionViews, visible_roles
 
 ROUTINE_REUSE_S: Final = 0.1
@@ -112,23 +112,25 @@ class ActivityScope:
         """``pg_stat_progress_create_index``."""
         return self._rows("index builds")
 
-    def _fetch_locks(self) -> ClusterLocks:
-        reports, database = self._gather(LOCKS), self._session.database
-        return ClusterLocks(database, [lock_report(database, self._session.cancellation.check), *reports])
+    def _fetch_locks(self, name: str) -> ClusterLocks:
+        reports, session = self._gather(name), self._session
+        return ClusterLocks(session.database, [self._node.report(session.cancellation.check, name), *reports])
 
     def locks(self) -> _Rows:
         """``pg_locks``."""
         if not self._is_cluster:
             return lock_status(self._session.database, self._session)
-        locks: ClusterLocks = self._once(LOCKS, self._fetch_locks, is_live=True)
+        locks: ClusterLocks = self._once(LOCKS, partial(self._fetch_locks, LOCKS), is_live=True)
         return locks.rows(self._session)
 
     def blocking_pids(self, pid: int) -> list[int]:
         """``pg_blocking_pids``."""
+        database, check = self._session.database, self._session.cancellation.check
+        contested = partial(self._once, contested_locks, partial(contested_locks, database, check))
         if not self._is_cluster:
-            return blocking_pids(self._session.database, pid)
-        locks: ClusterLocks = self._once(LOCKS, self._fetch_locks)
-        return locks.blocking_pids(pid)
+            return blocking_pids(database, pid, contested)
+        locks: ClusterLocks = self._once(BLOCKERS, partial(self._fetch_locks, BLOCKERS))
+        return locks.blocking_pids(pid, contested)
 
     def is_blocked_by(self, pid: int, pids: Sequence[int | None]) -> bool:
         """``pg_isolation_test_session_is_blocked``."""

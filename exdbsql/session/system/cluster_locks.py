@@ -35,11 +35,12 @@ class LockReport(NamedTuple):
     cluster_waits: list[LockWait]
 
 
-def lock_report(database: SessionRegistry, check: Callable[[], None]) -> LockReport:
-    """The report of this node. `check` can end a wait for the listener."""
+def lock_report(database: SessionRegistry, check: Callable[[], None], with_ahead: bool) -> LockReport:
+    """The report of this node. `check` can end a wait for the listener. Only `blocking_pids` needs `with_ahead`."""
     locks, cluster = database.locks, database.locks.cluster
     lockers, listing = [*lockers_of(database).items()], locks.listing(is_brief=True, check=check)
-    return LockReport(lockers, listing, locks.local.waits(), *((0, []) if cluster is None else cluster.waits(check)))
+    term, waits = (0, []) if cluster is None else cluster.waits(check, with_ahead)
+    return LockReport(lockers, listing, locks.local.waits(with_ahead), term, waits)
 
 
 class ClusterLocks:
@@ -56,10 +57,10 @@ class ClusterLocks:
         waiting = {owner for owner, locker in self._lockers.items() if locker.waits_since is not None}
         self._waits = {wait.owner: wait for wait in waits if wait.owner in waiting}
 
-    def blocking_pids(self, pid: int) -> list[int]:
+    def blocking_pids(self, pid: int, contested: Callable[[], list[LockInfo]]) -> list[int]:
         """``pg_blocking_pids``. Without the leader's report, this node still knows the waits among its own sessions."""
         if (wait := self._waits.get(self._owners.get(pid, (-1, -1)))) is None:
-            return [] if self._has_leader else blocking_pids(self._database, pid)
+            return [] if self._has_leader else blocking_pids(self._database, pid, contested)
         owners = {*wait.ahead, *(owner for owner, _ in wait.holders)}
         return sorted(self._lockers[owner].pid for owner in owners if owner in self._lockers)
 

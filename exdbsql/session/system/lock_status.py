@@ -1,7 +1,7 @@
 """Implements ``pg_locks`` and ``pg_blocking_pids`` for the sessions of one node."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
@@ -130,16 +130,27 @@ def transaction_id(session: Session) -> int | None:
     return None if own is None else own.id % 2**32
 
 
-def blocking_pids(database: SessionRegistry, pid: int) -> list[int]:
-    """The sessions that hold a lock that conflicts with a session's request, or wait for one ahead of it."""
+def contested_locks(database: SessionRegistry, check: Callable[[], None]) -> list[LockInfo]:
+    """The cluster-wide locks of this node's sessions that can delay one of them. The event loop lists every key."""
+    cluster = database.locks.cluster
+    locks = [] if cluster is None else cluster.listing(check=check)
+    awaited = {(lock.space, lock.key) for lock in locks if not lock.granted}
+    whole = {space for space, key in awaited if key is ALL or space[0] == modes.EXCLUSION}
+    return [lock for lock in locks if lock.key is ALL or lock.space in whole or (lock.space, lock.key) in awaited]
+
+
+def blocking_pids(database: SessionRegistry, pid: int, contested: Callable[[], list[LockInfo]]) -> list[int]:
+    """The sessions that hold a lock that conflicts with a session's request, or wait for one ahead of it.
+
+    `contested` returns `contested_locks`, which a caller should compute once for all sessions.
+    """
     waiting = database.pids.sessions.get(pid)
     awaited = None if waiting is None else waiting.coordination.awaited
     if awaited is None or not awaited[0][0].waits:  # NOWAIT and SKIP LOCKED wait only for the leader's answer.
         return []
     requests, waiter, is_behind = awaited[0], awaited[0][0].owner, False
     owners = set(database.locks.local.blockers(waiter))
-    cluster = database.locks.cluster
-    locks = () if owners or cluster is None else cluster.listing()
+    locks = () if owners or database.locks.cluster is None else contested()
     held: dict[object, int] = defaultdict(int)
     for lock in locks:
         if lock.owner == waiter and lock.granted:

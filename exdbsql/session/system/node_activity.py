@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Collection, Iterable
-from functools import partial
+from functools import cache, partial
 from time import perf_counter, time
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -18,7 +18,7 @@ from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.session.pids import node_of
 from exdbsql.session.session import SessionRegistry
 from exdbsql.session.system.cluster_locks import ClusterLocks, lock_report
-from exdbsql.session.system.lock_status import blocking_pids
+from exdbsql.session.system.lock_status import blocking_pids, contested_locks
 from exdbsql.session.system.session_views import VIEWS, SessionViews, visible_roles
 
 if TYPE_CHECKING:
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 log = logging.getLogger("exdbsql.service")
 
 LOCKS: Final = "locks"
+BLOCKERS: Final = "blockers"
 _CLOCK_STEP_S: Final = 0.1
 _CANCEL_KEY_BYTES: Final = 8
 
@@ -74,9 +75,9 @@ class NodeActivity:
         return self._clock_offset
 
     def report(self, check: Callable[[], None], name: str, roles: Collection[int] | None = ()) -> Any:
-        """This node's part of `LOCKS` or of one of `VIEWS`. It may wait for the listener, and calls `check` then."""
-        if name == LOCKS:
-            return lock_report(self._database, check)
+        """This node's part of `LOCKS`, `BLOCKERS` or one of `VIEWS`. It calls `check` while it awaits the listener."""
+        if name in (LOCKS, BLOCKERS):
+            return lock_report(self._database, check, name == BLOCKERS)
         database = self._database
         return list(VIEWS[name](SessionViews(database, database.engine.dictionary, roles, self.clock_offset())))
 
@@ -85,17 +86,21 @@ class NodeActivity:
         database, omitted = self._database, dict[int, str]()
         roles = visible_roles(database.engine.dictionary.access, role or "")
         rows = self.report(_never_cancelled, "activity", roles)
-        blockers_of: Callable[[int], list[int]] = partial(blocking_pids, database)
+        contested = cache(lambda: contested_locks(database, self._time_limit()))
+        blockers_of: Callable[..., list[int]] = partial(blocking_pids, database)
         if self.peers is not None and self.scope == "cluster":
             for part in self.gather("activity", (roles,), omitted, _never_cancelled):
                 rows += part
-            reports = self.gather(LOCKS, (), omitted, _never_cancelled)
-            reports.append(lock_report(database, self.peers.time_limit()))
+            reports = self.gather(BLOCKERS, (), omitted, _never_cancelled)
+            reports.append(self.report(self._time_limit(), BLOCKERS))
             blockers_of = ClusterLocks(database, reports).blocking_pids
         for row in rows:
             node = None if self.peers is None else node_of(row["pid"])
-            row |= {"node": node, "blocked_by": blockers_of(row["pid"])}
+            row |= {"node": node, "blocked_by": blockers_of(row["pid"], contested)}
         return Overview(sorted(rows, key=lambda row: row["pid"]), omitted)
+
+    def _time_limit(self) -> Callable[[], None]:
+        return _never_cancelled if self.peers is None else self.peers.time_limit()
 
     def gather(
         self,

@@ -7,6 +7,7 @@ from paused_node import paused
 
 import exdbsql
 from exdbsql.cluster.host.peer_calls import PeerCalls
+from exdbsql.cluster.locks.client import LockClient
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.cluster.transport.frames import PEER_CALL
 from exdbsql.replication import peer_sessions
@@ -63,7 +64,7 @@ def test_a_statement_asks_each_voter_once_for_each_view(cluster, asked, monkeypa
     for times in 1, 2:
         assert len(cons[0].execute(query).fetchall()) > len(cons)
         assert sorted(one[:2] for one in asked) == sorted(
-            [(n, name) for n in (1, 2) for name in ("activity", "locks")] * times
+            [(n, name) for n in (1, 2) for name in ("activity", "blockers", "locks")] * times
         )
 
 
@@ -113,6 +114,34 @@ def test_a_lock_under_a_loan_is_listed_and_blocks(cluster, monkeypatch):
         waiting.result()
 
 
+def test_blockers_need_one_listing_of_the_keys_and_only_they_need_the_queues(cluster, monkeypatch):
+    holder = connect(cluster, 0, "INSERT INTO t VALUES (1, 'a'), (2, 'b')", "BEGIN", "SELECT FROM t FOR UPDATE")
+    waiters, reader = [connect(cluster, 0) for _ in range(3)], connect(cluster, 0)
+    pids, activity = [one.session.pid for one in (holder, *waiters)], cluster.databases[0].activity
+    expected = [(pid, pids[:at]) for at, pid in enumerate(pids) if at]
+    leader = cluster.databases[cluster.node(0).status().leader].activity
+    holder.execute("SELECT pg_advisory_xact_lock(1)")
+    with ThreadPoolExecutor() as pool:
+        try:
+            for at, waiter in enumerate(waiters, 1):
+                pool.submit(waiter.execute, "SELECT pg_advisory_xact_lock(1)")
+                eventually(lambda at=at: reader.execute(BLOCKED).fetchall() == expected[:at])
+            for name, lengths in ("locks", [0, 0, 0]), ("blockers", [0, 1, 2]):
+                assert [len(wait.ahead) for wait in leader.report(bool, name).cluster_waits] == lengths
+
+            are_brief, listing = [], LockClient.listing
+            monkeypatch.setattr(LockClient, "listing", lambda *given: are_brief.append(given[1]) or listing(*given))
+            monkeypatch.setattr("exdbsql.cluster.host.lock_calls.LockCalls.waits", lambda *_: (0, []))  # no leader
+            for activity.scope in "node", "cluster":
+                sessions = activity.overview("exdb").sessions
+                assert [(one["pid"], one["blocked_by"]) for one in sessions if one["blocked_by"]] == expected
+                reader.execute(f"SET activity_scope = {activity.scope}")
+                assert reader.execute(BLOCKED).fetchall() == expected
+            assert are_brief.count(False) == 4
+        finally:
+            holder.rollback()
+
+
 def test_the_wait_for_a_node_can_be_cancelled_and_has_a_limit(cluster, asked, monkeypatch):
     monkeypatch.setattr("exdbsql.cluster.transport.tcp.TcpTransport.silences", lambda _: {})
     monkeypatch.setitem(vars(cluster.databases[1].replication.peer_sessions), "answer", lambda *_: Call())
@@ -141,9 +170,10 @@ def test_unanswered_cancel_requests_are_limited(cluster, monkeypatch):
 
 
 @pytest.mark.parametrize(("name", "arguments"), [("cancel", ()), ("unknown", ()), ("locks", (1, 2, 3))])
-def test_an_invalid_request_gets_an_error(cluster, name, arguments):
+def test_an_invalid_request_gets_an_error(cluster, name, arguments, caplog):
     (result,) = cluster.databases[0].replication.peer_sessions.ask([1], name, arguments, bool).values()
     assert "invalid request about sessions" in result.message
+    assert "could not answer a request about sessions\nTraceback" in caplog.text
 
 
 @pytest.mark.parametrize("is_lost", [False, True])
