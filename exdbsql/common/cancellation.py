@@ -4,7 +4,7 @@
 2. A yield point raises only between `allow` and `shield`. A commit, whose outcome must be definite, and the start and
    end of a transaction run outside. A request that arrives meanwhile stays pending.
 3. Fibers and greenlets share a thread. The context variable `executing` therefore tells whose code is running.
-4. A wait calls `check` at short intervals.
+4. A wait calls `check` at short intervals, or sets `wake`.
 """
 
 from collections.abc import Callable
@@ -59,14 +59,16 @@ class Cancellation:
         timeout_s: `statement_timeout`, or infinity.
         limits_memory: whether `work_mem` applies to the running work.
         command: its command tag, or "". The limit on the node's memory depends on it.
+        wake: makes the current wait call `check`. Any thread may call it.
     """
 
-    __slots__ = ("_request", "at_rest", "command", "limits_memory", "started", "steps", "thread", "timeout_s")
+    __slots__ = ("_request", "at_rest", "command", "limits_memory", "started", "steps", "thread", "timeout_s", "wake")
 
     def __init__(self) -> None:
         self.thread = self.at_rest = self.steps = 0
         self.started, self.timeout_s = 0.0, inf
         self.limits_memory, self.command = True, ""
+        self.wake: Callable[[], object] = bool
         self._request: tuple[float, type[StatementCancelled]] = (inf, StatementCancelled)
 
     # Callable from any thread
@@ -80,6 +82,7 @@ class Cancellation:
         self.at_rest = ENDED
         if not self.thread:
             self.thread = ENDED
+        self.wake()
         return self.thread == ENDED
 
     @property
@@ -98,6 +101,7 @@ class Cancellation:
         if current and started in (0.0, current) and not self.requested:
             self._request = current, reason
             add_check(self._at_yield_point)
+            self.wake()
 
     def enforce_timeout(self) -> None:
         """Stop the current statement if it has exceeded `timeout_s`."""

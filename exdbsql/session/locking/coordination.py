@@ -30,8 +30,8 @@ from exdbsql.schema.errors import ClusterError, ConflictError, Error, NoQuorumEr
 from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.values.input_clock import at_time
-from exdbsql.session.locking.lock_owner import POLL_S
 from exdbsql.session.locking.locks import SessionLocks
+from exdbsql.session.locking.long_waits import POLL_S
 from exdbsql.session.locking.notifications import SessionNotifications
 from exdbsql.session.locking.ordered_sequences import OrderedSequences
 from exdbsql.session.locking.session_ids import SessionIds

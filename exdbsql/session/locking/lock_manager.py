@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import count
@@ -119,14 +120,14 @@ class LocalLocks:
         with self.mutex:
             return self._table.listing(is_brief)
 
-    def waits(self) -> list[LockWait]:
+    def waits(self, with_ahead: bool) -> list[LockWait]:
         """See :meth:`LockTable.waits`. Other sessions can take the mutex between two waits."""
         with self.mutex:
             owners = self._table.waiters()
         waits = []
         for owner in owners:
             with self.mutex:
-                waits += self._table.waits([owner])
+                waits += self._table.waits([owner], with_ahead)
         return waits
 
 
@@ -136,6 +137,7 @@ class LockManager:
     Attributes:
         local: the locks of a standalone database, a detached node, and LOCAL and DISTRIBUTED tables.
         cluster: the cluster-wide locks, or None outside a cluster and on a confined site.
+        waiters: by what they poll; see :func:`~exdbsql.session.locking.long_waits.wait_long`.
         weak: the weak table locks.
         recent_claims: the DISTRIBUTED rows that optimistic commits had selected FOR UPDATE.
         is_standalone: whether all locks are local.
@@ -146,6 +148,7 @@ class LockManager:
         cluster: LockCalls | None = None if replication is None else getattr(replication.node, "locks", None)
         self.weak = WeakLocks() if cluster is None else cluster.weak
         self.local = LocalLocks(self.weak)
+        self.waiters: defaultdict[object, list[Callable[[], None]]] = defaultdict(list)
         self.recent_claims = RecentClaims()
         self.is_standalone = replication is None
         self._waiting_sessions: set[Owner] = set()

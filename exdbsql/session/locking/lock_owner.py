@@ -32,11 +32,10 @@ from exdbsql.schema.memory.disposal import add_keys
 from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.locking.lock_manager import LockManager, Locks
+from exdbsql.session.locking.long_waits import POLL_S, wait_long
 
 if TYPE_CHECKING:
     from exdbsql.cluster.host.lock_calls import LockCalls
-
-POLL_S: Final = 0.05
 
 MIXED_WAIT_S: Final = 10.0
 """The longest wait for a node-local lock while holding a cluster-wide one. Neither lock table sees such a deadlock."""
@@ -353,33 +352,45 @@ class LockOwner:
         def remaining_s() -> float:
             return (began + timeout_s if timer is None else timer.ends) - monotonic()
 
-        def poll() -> None:
-            while not call.wait(max(0.0, min(POLL_S, timeout_s, remaining_s()))):
-                self.check_cancelled()
-                if remaining_s() <= 0:
-                    raise lock_timeout()
-                if is_mixed and monotonic() >= began + MIXED_WAIT_S:
-                    self.counters.deadlocks += 1
-                    raise _deadlock(f"The transaction has waited {MIXED_WAIT_S:g} s for a row of a node-local table.")
-                locks.poll(*requests)
-                if self.while_waiting is not None:
-                    self.while_waiting()
+        def poll() -> float:
+            self.check_cancelled()
+            if remaining_s() <= 0:
+                raise lock_timeout()
+            mixed_s = began + MIXED_WAIT_S - monotonic() if is_mixed else inf
+            if mixed_s <= 0:
+                self.counters.deadlocks += 1
+                raise _deadlock(f"The transaction has waited {MIXED_WAIT_S:g} s for a row of a node-local table.")
+            locks.poll(*requests)
+            if self.while_waiting is not None:
+                self.while_waiting()
+            return min(timeout_s, remaining_s(), mixed_s, inf if self.while_waiting is None else POLL_S)
+
+        def wait() -> None:
+            if not call.wait(max(0.0, min(POLL_S, timeout_s, remaining_s()))):
+                wait_long(call, self.manager.waiters[locks], self._running, poll)
             self.check_cancelled()
 
-        self._running.wait(poll)
+        self._running.wait(wait)
         if isinstance(call.result, Error):
             raise call.result
         return call.result
 
-    def wait_for(self, call: Call, check: Callable[[], object] = bool) -> None:
-        """Wait for something other than a lock, until the statement is cancelled or times out, or `check` raises."""
+    def wait_for(self, call: Call, check: Callable[[], object]) -> None:
+        """Wait for something other than a lock, until the statement is cancelled or times out, or `check` raises.
 
-        def poll() -> None:
-            while not call.wait(POLL_S):
-                self.check_cancelled()
-                check()
+        `check` must concern the whole node, because the sessions that wait with it share their polls.
+        """
 
-        self._running.wait(poll)
+        def poll() -> float:
+            self.check_cancelled()
+            check()
+            return inf
+
+        def wait() -> None:
+            if not call.wait(POLL_S):
+                wait_long(call, self.manager.waiters[check], self._running, poll)
+
+        self._running.wait(wait)
 
     def pause(self) -> None:
         """Let other sessions run for `POLL_S`."""
