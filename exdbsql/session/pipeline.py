@@ -18,6 +18,7 @@ from typing import Any, Final
 from exdbsql.cluster.threads.callbacks import inside as in_callbacks
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.commands.result_rows import FilePages
+from exdbsql.commands.syntax.prepared_syntax import Execute
 from exdbsql.common.cancellation import BUSY
 from exdbsql.common.result import Answer, Parameters
 from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
@@ -150,7 +151,8 @@ class Pipeline:
             if self._consistency.has_only_definitions:
                 self._consistency.before_utility(sql)
             with suppress(DefinitionsChanged):
-                return self._timer.finish_utility(sql, started, self._utilities.run(sql, found, parameters))
+                answer = self._utilities.run(sql, found, parameters)
+                return self._timer.finish_utility(sql, started, answer, isinstance(found, Execute))
         self._timer.planned_at = perf_counter()
         return found
 

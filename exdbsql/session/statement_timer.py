@@ -4,6 +4,8 @@
 """
 
 from bisect import bisect_left
+from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from math import inf
 from time import perf_counter, time
@@ -14,7 +16,7 @@ from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.common.result import Answer
 from exdbsql.monitoring.query_text import MAX_LENGTH, for_log, normalize
-from exdbsql.monitoring.statements import BOUNDS_S, CREDIT, FAST_S, NO_USAGE, TIMED_FIRST, Usage
+from exdbsql.monitoring.statements import BOUNDS_S, CREDIT, FAST_S, NO_USAGE, TIMED_FIRST, StatementStatistics, Usage
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.monitoring.status_types import SlowStatement
 from exdbsql.schema.errors import ConflictError
@@ -29,6 +31,7 @@ SLOW_S: Final = 1.0
 _TRANSACTION_CONTROL: Final = frozenset(("BEGIN", "START TRANSACTION", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE"))
 _KEPT_UTILITIES: Final = 32
 _SHORT_TEXT: Final = 200
+_UNREAD: Final = StatementStatistics()
 _normalize_planned: Final = text_cache(1000)(normalize)
 """Each plan looks up its statistics again after DDL."""
 
@@ -59,6 +62,7 @@ class StatementTimer:
         self._plans, self._consistency = plans, consistency
         self._block.start_times = SessionStartTimes(self._block, self)
         self._statistics, self._statements = statistics, statistics.statements
+        self._histogram = self._statements
         self._is_served = False
         self._log_s, self._slow_s = inf, SLOW_S
         self._utilities: dict[tuple[str, str], Usage] = {}
@@ -98,7 +102,7 @@ class StatementTimer:
                 usage.rows += answer[2] - 1
             return
         now = self.ended = perf_counter()
-        elapsed, statements = now - started, self._statements
+        elapsed, statements = now - started, self._histogram
         statements.buckets[0 if elapsed <= FAST_S else bisect_left(BOUNDS_S, elapsed)] += 1
         statements.seconds += elapsed
         seconds = elapsed if self.planned_at <= started else now - self.planned_at
@@ -125,12 +129,24 @@ class StatementTimer:
         if calls:
             self._usage_of_plan(planned, sql).add(calls, rows, seconds)
 
-    def finish_utility(self, sql: str, started: float, answer: Answer) -> Answer:
+    @contextmanager
+    def uncounted(self) -> Iterator[None]:
+        """Keep the queries that are parts of a utility statement out of the histogram. An untimed call would count."""
+        outer = self._histogram
+        try:
+            self._histogram, self.untimed_above = _UNREAD, CREDIT
+            yield
+        finally:
+            self._histogram = outer
+            self.refresh()
+
+    def finish_utility(self, sql: str, started: float, answer: Answer, is_execute: bool = False) -> Answer:
         """Record a successful statement that has no plan, and return its answer."""
         kind = answer[0].kind
         if kind == "COMMIT" and self.ended > started:  # `Session.commit` has recorded it
             return answer
-        if sql.lstrip()[:7].lower() == "execute":  # the prepared statement has been recorded
+        if is_execute:  # The statistics and the log have the prepared statement.
+            self._count(perf_counter() - started)
             return answer
         self.started = started
         self.end(sql, is_counted=kind not in _TRANSACTION_CONTROL)
@@ -161,11 +177,14 @@ class StatementTimer:
             block.started = started
         seconds = self.ended - started
         if is_counted:
-            self._statements.buckets[bisect_left(BOUNDS_S, seconds)] += 1
-            self._statements.seconds += seconds
+            self._count(seconds)
         if seconds >= self._slow_s:
             self._add_slow(sql, seconds)
         return seconds
+
+    def _count(self, seconds: float) -> None:
+        self._histogram.buckets[bisect_left(BOUNDS_S, seconds)] += 1
+        self._histogram.seconds += seconds
 
     def end_stream(self, sql: str) -> None:
         """Like `end`, after the last batch of a result, unless the first batch has been logged already."""

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from time import perf_counter
@@ -21,9 +22,10 @@ from exdbsql.commands.syntax.control import (
     RollbackTo,
     SetSavepoint,
 )
+from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.commands.syntax.cursor_syntax import Declare
 from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange, Quarantine
-from exdbsql.commands.syntax.prepared_syntax import Prepare
+from exdbsql.commands.syntax.prepared_syntax import Execute, Prepare
 from exdbsql.commands.utility import run_utility
 from exdbsql.common.result import Answer, Parameters, Shape
 from exdbsql.schema import sqlstate as states
@@ -41,6 +43,7 @@ _SAVED: Final[Answer] = (Shape("SAVEPOINT"), None, 0, None)
 _RELEASED: Final[Answer] = (Shape("RELEASE"), None, 0, None)
 _PLAIN_BEGIN: Final = Begin(Modes())
 _PLAIN_COMMIT: Final = Commit()
+_RUN_QUERIES: Final = (Execute, Declare, CreateTableAs, Copy)
 _MOST_CONTROLS: Final = 64
 _LONGEST_CONTROL: Final = 4096
 
@@ -155,9 +158,10 @@ class Utilities:
             ):
                 self._check_held(len(sql))
             style, restriction = self._guard.date_style, self._guard.restriction
-            if style is not DEFAULT or restriction is not None:
-                return style.run(partial(with_restriction, restriction, run_utility), self._session, statement)
-            return run_utility(self._session, statement)
+            with self._timer.uncounted() if isinstance(statement, _RUN_QUERIES) else nullcontext():
+                if style is not DEFAULT or restriction is not None:
+                    return style.run(partial(with_restriction, restriction, run_utility), self._session, statement)
+                return run_utility(self._session, statement)
         except DefinitionsChanged:
             raise
         except BaseException as problem:

@@ -7,6 +7,7 @@ import psycopg
 import pytest
 from http_client import metric
 
+import exdbsql
 from exdbsql.monitoring.statements import BOUNDS_S
 from exdbsql.session import pipeline, statement_timer
 
@@ -68,3 +69,32 @@ def test_served_statements_failures_and_commits_count_once(http, admin, service,
         with pytest.raises(psycopg.IntegrityError):
             one.execute("INSERT INTO salary VALUES (1, 0)")
         assert total(http) == before + 1
+
+
+@pytest.mark.parametrize("is_served", [False, True])
+def test_the_queries_within_a_utility_statement_do_not_count(http, admin, service, is_served, monkeypatch):
+    monkeypatch.setattr(statement_timer, "FAST_S", 60)
+    monkeypatch.setattr(statement_timer, "TIMED_FIRST", 1)
+    with closing(psycopg.connect(f"postgresql://exdb@{service.address}/test?sslmode=disable", autocommit=True)) as one:
+        execute = one.execute if is_served else admin.execute
+        execute("PREPARE p (int) AS SELECT 1 / $1")
+        for sql in 2 * [
+            "EXECUTE p(1)",
+            "/* x */ EXECUTE p(1)",
+            "EXPLAIN EXECUTE p(1)",
+            "DECLARE c CURSOR WITH HOLD FOR TABLE salary",
+            "FETCH c",
+            "CLOSE c",
+            "CREATE TABLE made AS EXECUTE p(1)",
+            "DROP TABLE made",
+            "DO $$ BEGIN PERFORM FROM salary; END $$",
+            "SELECT 1",
+        ]:
+            before = total(http)
+            execute(sql)
+            assert total(http) - before == 1, sql
+        for sql in "EXECUTE p(0)", "EXECUTE p(1 / 0)", "EXECUTE missing":
+            before = total(http)
+            with pytest.raises((psycopg.Error, exdbsql.Error)):
+                execute(sql)
+            assert total(http) - before == 1, sql
