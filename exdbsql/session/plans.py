@@ -63,6 +63,7 @@ class SessionPlans:
         notice: Callable[[str], None],
     ) -> None:
         self._notice, self._with_long_names = notice, ""
+        settings.truncated = self._report_truncation
         self._database, self._engine, self._settings, self._block, self._guard = (
             database,
             database.engine,
@@ -369,9 +370,10 @@ class SessionPlans:
             long_names.reset(token)
             for name, short in truncated.items():
                 self._with_long_names = sql
-                self._notice(
-                    Notice(f'NOTICE: identifier "{name}" will be truncated to "{short}"', states.NAME_TOO_LONG)
-                )
+                self._report_truncation(name, short)
+
+    def _report_truncation(self, name: str, short: str) -> None:
+        self._notice(Notice(f'NOTICE: identifier "{name}" will be truncated to "{short}"', states.NAME_TOO_LONG))
 
     def _look_up_authorized(self, sql: str, parameters: Any) -> PlannedStatement | Control | DdlText:
         found = self._look_up(sql, parameters)

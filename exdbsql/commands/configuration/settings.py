@@ -21,6 +21,7 @@ from exdbsql.commands.configuration.setting_definitions import (
 from exdbsql.commands.configuration.setting_types import Setting
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, ProgrammingError
+from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES
 from exdbsql.schema.model.access import SUPERUSER, denied
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.values.date_style import DateStyle, parse_date_style
@@ -56,6 +57,7 @@ class Settings:
         selected_role, session_user: the roles that the settings "role" and "session_authorization" select.
         current_user: the role whose privileges apply. It is `selected_role`, except within `run_as`.
         check_growth: called with the size of a new custom setting or of a long value. It may raise.
+        truncated: called with a name that is too long, and with the part that is kept.
         check_identity: called with the name and value before one of those two is set.
         identity_changed: called when one of those roles has changed.
         is_restricted: whether a security-restricted operation is running.
@@ -72,6 +74,7 @@ class Settings:
     session_user: str = SUPERUSER
     _acting: str | None = None
     check_growth: Callable[[int], None] = lambda size: None
+    truncated: Callable[[str, str], None] = lambda name, short: None
     check_identity: Callable[[str, str], None] = lambda name, value: None
     identity_changed: Callable[[], None] = lambda: None
     is_restricted: bool = False
@@ -171,6 +174,8 @@ class Settings:
         new = None if value is None else setting.check(name, value)
         if name == "datestyle" and new is not None:
             new = str(parse_date_style(new, parse_date_style(self.get(name))))
+        elif name == "application_name" and new is not None:
+            new = self._printable_name(new)
         is_new = setting is CUSTOM and name not in self._custom
         if is_new or (new is not None and len(new) > _SHORT_VALUE):
             self.check_growth(len(name) + len(new or ""))
@@ -186,6 +191,14 @@ class Settings:
         if self.before is not None and not (in_transaction or local):  # what else was set is undone, and this is not
             self.before = Values(_with(self.before.session, name, new), self.before.local)
         self._replace(made, in_transaction)
+
+    def _printable_name(self, name: str) -> str:
+        """As in PostgreSQL 15: at most 63 bytes, with a question mark for each that is not printable ASCII."""
+        encoded = name.encode("utf-8", "replace")
+        short = encoded[:MAX_NAME_BYTES].decode("utf-8", "ignore")
+        if len(encoded) > MAX_NAME_BYTES:
+            self.truncated(name, short)
+        return "".join(chr(byte) if 32 <= byte < 127 else "?" for byte in short.encode())
 
     def reset_all(self, *, in_transaction: bool = False) -> None:
         """Restore the default of every setting except the roles."""

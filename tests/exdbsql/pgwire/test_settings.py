@@ -70,6 +70,24 @@ def test_set_config_and_pg_settings(pg):
     assert pg.execute("SHOW datestyle").description[0].name == "DateStyle"
 
 
+def test_an_application_name_has_at_most_63_printable_bytes(pg):
+    notices, long = [], "é\t" + "a" * 70
+    pg.add_notice_handler(lambda notice: notices.append((notice.sqlstate, notice.message_primary)))
+    assert outcome(pg, f"SET application_name = '{long}'", "SHOW application_name") == "???" + "a" * 60
+    assert notices == [("42622", f'identifier "{long}" will be truncated to "{long[:62]}"')]
+    assert outcome(pg, "SELECT set_config('application_name', repeat('b', 62) || 'é', false)") == "b" * 62
+    assert outcome(pg, "SELECT set_config('application_name', repeat('c', 63), false)") == "c" * 63
+    assert len(notices) == 2
+
+
+def test_an_application_name_is_also_limited_at_login(conninfo):
+    long, shown = "é" + "a" * 70, "SELECT application_name FROM pg_stat_activity WHERE pid = pg_backend_pid()"
+    for given in {"application_name": long}, {"options": f"-c application_name={long}"}, {}:
+        with psycopg.connect(conninfo, **given) as connection:
+            assert outcome(connection, shown) == "??" + "a" * 61
+            connection.execute(f"ALTER ROLE CURRENT_USER SET application_name = '{long}'")
+
+
 def test_transaction_modes_are_settings(pg):
     assert outcome(pg, "BEGIN DEFERRABLE", "COMMIT AND CHAIN", "SHOW transaction_deferrable") == "on"
     assert outcome(pg, "SELECT set_config('transaction_read_only', 'on', true)") == "on"
