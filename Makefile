@@ -143,7 +143,7 @@ $(VENV)/containers: | $(INSTALLED)
 # The PID namespace ends every container with the tests.
 test-containers: $(VENV)/containers
 	PYTHONPATH=$(abspath $<) unshare --net --pid --fork --kill-child --mount-proc \
-		sh -c 'ip link set lo up && $(BIN)/python -m pytest -q $(PYTEST_OPTIONS) tests/containers'
+		sh -c 'ip link set lo up && "$$@"' sh $(BIN)/python -m pytest -q $(PYTEST_OPTIONS) tests/containers
 
 test-applications: $(INSTALLED)
 	$(BIN)/python -m tests.applications $(APPLICATIONS)
