@@ -120,6 +120,7 @@ class Container:
                 stdout=log,
                 stderr=log,
                 pass_fds=[writer],
+                start_new_session=True,
             )
             os.close(writer)
             self._pid = json.load(information)["child-pid"]
