@@ -393,6 +393,7 @@ def join_cluster(
         max_bytes=params.sync_msg_size,
         storage=storage,
         hub_only=params.hub_only,
+        founds_with_all=params.founding == "all",
         confined=params.confined,
         **options,
     )

@@ -75,6 +75,7 @@ from exdbsql.cluster.transport.handshake import ANOTHER_CLUSTER
 from exdbsql.cluster.transport.link import Traffic
 from exdbsql.cluster.transport.mpi_job import this_job
 from exdbsql.cluster.transport.mpi_network import MpiNetwork
+from exdbsql.cluster.transport.sockets import is_local
 from exdbsql.cluster.transport.tcp import TcpTransport
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.errors import (
@@ -305,6 +306,8 @@ class Runtime:
             raise await asyncio.to_thread(self._duplicate_or, error) from error
         for warning in exposure_warnings(params):
             log.warning("node %d: %s", self.node_id, warning)
+        if _may_found_by_mistake(params):
+            log.warning('node %d: emptied nodes could found a second cluster: set founding = "all"', self.node_id)
         ready_loop.transport = self._transport
         work_watch = WorkWatch(ready_loop, self._disk_folder)
         try:
@@ -779,6 +782,13 @@ class Runtime:
     def traffic(self) -> Traffic:
         """Bytes sent and received."""
         return Traffic() if self._transport is None else self._transport.traffic
+
+
+def _may_found_by_mistake(params: ClusterParams) -> bool:
+    """Whether a voter on a network has the default, under which a quorum of empty nodes suffices (R8)."""
+    voters = [node.addr for node in params.nodes if node.qrank and node.addr]
+    is_deployed = params.nwtype == "TCP" and not all(map(is_local, voters))
+    return params.founding is None and not params.hub_only and is_deployed and len(voters) > 2
 
 
 def _lane(transport: TcpTransport, operation: str) -> int:

@@ -21,8 +21,4 @@ def exposure_warnings(params: ClusterParams) -> list[str]:
         warnings.append(f"any process that reaches {exposed} can join the cluster and read all rows: set a secret")
     elif exposed and tls is None:
         warnings.append(f"cluster traffic at {exposed} is not encrypted: set ssl_params")
-    if exposed and params.founding is None and not params.hub_only and sum(one.qrank > 0 for one in params.nodes) > 2:
-        warnings.append(
-            'a quorum of nodes that lose their directories would found an empty cluster: set founding = "all"'
-        )
     return warnings

@@ -338,7 +338,7 @@ class SessionPlans:
         Without ``founding = "all"``, the node lists those of its start-up schema.
         """
         replication = self._database.replication
-        if replication is None or replication.node.params.founding != "all" or replication.has_diverged:
+        if replication is None or not replication.founds_with_all or replication.has_diverged:
             return False
         if isinstance(found, Show):
             return found.words[:1] in (("tables",), ("indexes",), ("index",), ("columns",), ("create",))
