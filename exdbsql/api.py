@@ -394,6 +394,7 @@ def join_cluster(
         storage=storage,
         hub_only=params.hub_only,
         founds_with_all=params.founding == "all",
+        uses_tls=params.tcp.ssl_params is not None,
         confined=params.confined,
         **options,
     )

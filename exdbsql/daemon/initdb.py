@@ -5,9 +5,11 @@
 2. The first DDL creates that role and the last one drops it, so the state never goes back. A node that sees an
    initialized database in its own copy needs no quorum.
 3. Any other node competes for an advisory lock. The holder catches up and reads the state again.
-4. Scripts are not atomic, so the holder empties an unfinished database and begins again. That loses only the work of
-   scripts, because no server admits remote clients to an unfinished database (:mod:`exdbsql.auth.authenticator`).
-5. The session that holds the lock drops the role, so a node that has lost the lock cannot finish (R16).
+4. Scripts are not atomic, so the holder empties an unfinished database and begins again. No server admits remote
+   clients to such a database (:mod:`exdbsql.auth.authenticator`). Clients on loopback cannot be told from scripts, and
+   their work is lost too.
+5. The session that holds the lock drops the role, so a node that has lost the lock cannot finish (R16). Its script is
+   killed at the next check. Until then it fails only because the new holder has dropped its user, unless that is `exdb`.
 """
 
 import os
@@ -20,11 +22,12 @@ from typing import Final
 from exdbsql.auth.authenticator import INITDB_ROLE, has_initdb_role
 from exdbsql.common.address import Address
 from exdbsql.daemon.initdb_scripts import run_scripts
-from exdbsql.daemon.ports import LOOPBACK
+from exdbsql.daemon.ports import reachable_locally
 from exdbsql.daemon.serve import NodeProcess
 from exdbsql.engine.durability import progress
+from exdbsql.schema import sqlstate
 from exdbsql.schema.credentials.passwords import make_verifier
-from exdbsql.schema.errors import Error
+from exdbsql.schema.errors import Error, InterfaceError
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.session.session import Session
@@ -46,15 +49,23 @@ class Initdb:
     """One node's part in the initialization."""
 
     def __init__(self, node: NodeProcess, account: Account, scripts: Path) -> None:
-        self._database, self._service = node.database, node.service
+        assert isinstance(node.service.address, Address)
+        self._database, self._address = node.database, reachable_locally(node.service.address)
         self._account = account
         self._scripts = scripts
 
     def run(self) -> None:
         """Return when this node or another has initialized the database. Raises the error of this node's attempt."""
+        if not (self._is_initialized or self._address.is_loopback) and any(self._scripts.glob("[!.]*")):
+            raise InterfaceError(
+                f"initialization scripts need loopback, but SQL listens only at {self._address}",
+                sqlstate=sqlstate.CONFIG_FILE_ERROR,
+                hint="Set EXDBSQL_SQL_LISTEN to 0.0.0.0 for the first start.",
+            )
         while not self._is_initialized:
             with closing(self._database.open_session("")) as session:
                 session.autocommit = True
+                session.execute("SET default_transaction_read_only = off")  # A failed script may have changed it.
                 if self._try_lock(session) and not self._is_initialized:
                     self._initialize(session)
                     return
@@ -95,8 +106,7 @@ class Initdb:
             session.execute(f"CREATE DATABASE {quote_name(account.database)} OWNER {user}")
 
     def _environment(self) -> dict[str, str]:
-        account, address = self._account, self._service.address
-        assert isinstance(address, Address)
+        account, address = self._account, self._address
         return os.environ | {
             "POSTGRES_USER": account.user,
             "POSTGRES_PASSWORD": account.password,
@@ -104,7 +114,7 @@ class Initdb:
             "PGUSER": account.user,
             "PGPASSWORD": account.password,
             "PGDATABASE": account.database,
-            "PGHOST": {"0.0.0.0": LOOPBACK, "::": "::1"}.get(address.host, address.host),
+            "PGHOST": address.host,
             "PGPORT": str(address.port),
             "PGSSLMODE": "disable",
         }
@@ -112,6 +122,8 @@ class Initdb:
 
 def _empty(session: Session) -> None:
     """Drop what scripts can have created, except for `INITDB_ROLE`. The default database cannot be dropped."""
+    session.execute(f"ALTER DATABASE {_names(session, 'SELECT current_database()')[0]} RESET ALL")
+    session.execute(f"ALTER ROLE {SUPERUSER} RESET ALL")
     for name in _names(session, "SELECT datname FROM pg_database WHERE datallowconn AND datname <> current_database()"):
         session.execute(f"DROP DATABASE {name} WITH (FORCE)")
     for name in _names(session, "SELECT nspname FROM pg_namespace WHERE nspname !~ '^(pg_|information_schema$)'"):

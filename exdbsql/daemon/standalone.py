@@ -24,7 +24,7 @@ from exdbsql.daemon.folder_options import FolderOptions, checked
 from exdbsql.daemon.identity import stored_identity
 from exdbsql.daemon.ignored_data import refuse_ignored_data
 from exdbsql.daemon.join import RETRY_S, JoiningNode, JoinOptions
-from exdbsql.daemon.ports import LOOPBACK
+from exdbsql.daemon.ports import LOOPBACK, reachable_locally
 from exdbsql.daemon.serve import Initializer, serve
 from exdbsql.database.folders import checked_folder
 from exdbsql.schema import sqlstate
@@ -147,7 +147,7 @@ def _check_bindable(address: Address) -> None:
 
 
 def _how_to_connect(database: str, bound: Address) -> list[str]:
-    address = Address({"0.0.0.0": LOOPBACK, "::": "::1"}.get(bound.host, bound.host), bound.port)
+    address = reachable_locally(bound)
     return [
         f"connect with:  psql -h {address.host} -p {address.port} -U exdb {shlex.quote(database)}",
         f"or the URL:    postgresql://exdb@{address}/{quote(database, safe='')}",

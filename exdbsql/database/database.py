@@ -118,7 +118,7 @@ class Database:
         engine.on_discarded, engine.disk.damaged_files.free_discarded = reclaimer.note, reclaimer.collect
         if replication is not None:
             replication.forget_plans = self.statements.forget_plans
-            if replication.node.params.tcp.ssl_params is not None:
+            if replication.uses_tls:
                 self.certificates.add("cluster", replication.node.certificates)
         engine.before_ddl = self._prefer_newest_ddl
         self._lock = new_reentrant_lock()  # a forgotten connection may be collected, and forgets its session, inside it

@@ -112,6 +112,7 @@ class Replication:
         start_timeout_s: how long the first use of a replicated table waits for membership.
         hub_only: whether the node starts as a site.
         founds_with_all: whether it has ``founding = "all"``.
+        uses_tls: whether its cluster port has a certificate.
         confined: whether it starts as a confined one.
 
     Attributes:
@@ -135,11 +136,13 @@ class Replication:
         storage: NodeStorage | None = None,
         hub_only: bool = False,
         founds_with_all: bool = False,
+        uses_tls: bool = False,
         confined: bool = False,
     ) -> None:
         self.node_id = node_id
         self.storage = storage
-        self.hub_only, self.confined, self.founds_with_all = hub_only, confined, founds_with_all
+        self.hub_only, self.confined = hub_only, confined
+        self.founds_with_all, self.uses_tls = founds_with_all, uses_tls
         self.is_ready = self.has_diverged = False
         self.has_synchronised = False  # It has caught up with its cluster since it started or began to attach.
         self.forget_plans: Callable[[], None] = lambda: None

@@ -195,3 +195,11 @@ def test_mistakes_create_no_database(create, tmp_path, variables, message):
     assert server.start().process.wait(60) == 1
     assert message in server.log
     assert [path.name for path in (tmp_path / "data").iterdir()] == ["lost+found"]
+
+
+def test_a_restart_undoes_the_settings_of_a_failed_script(create, scripts):
+    (scripts / "1.sql").write_text("ALTER DATABASE exdb SET default_transaction_read_only = on; SELECT 1 / 0;")
+    server = create(POSTGRES_PASSWORD="secret", POSTGRES_DB="exdb")
+    assert server.start().process.wait(90) == 1
+    (scripts / "1.sql").write_text("CREATE TABLE t AS SELECT 1 AS n;")
+    assert query(target(server.start().wait_ready(), "postgres", "exdb"), "TABLE t") == [(1,)]

@@ -11,7 +11,7 @@ spec:
   serviceName: {{ $name }}-nodes
   # No pod is ready without the others.
   podManagementPolicy: Parallel
-  # The Service must know a restarted pod before the next one leaves.
+  # The Service must know a restarted pod before the next one leaves. Older controllers rely on shutdown.delay for that.
   minReadySeconds: 3
   selector:
     matchLabels: {{- include "exdbsql.labels" . | nindent 6 }}

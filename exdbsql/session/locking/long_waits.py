@@ -1,8 +1,9 @@
 """Lets many sessions wait for locks or for a barrier at almost no cost.
 
 A thread that needs the GIL wakes thousands of times a second until it has it. A hundred threads that poll would thus
-starve the event loop. A poll concerns a whole lock table or node, so only the first waiter polls often. The others
-wake for a result, a cancellation or a timeout, and when they become the first.
+starve the event loop. Most of a poll concerns a whole lock table or node, so only the first waiter polls often. The
+others wake for a result, a cancellation or a timeout, and when they become the first. Among N waiters, a grant that
+Ctrl-C has interrupted is found after at most N polls.
 """
 
 from collections.abc import Callable
