@@ -169,7 +169,7 @@ def test_the_usual_queries_find_the_holder(connect, held, wanted, beside):
         running = connect.start(waiter, wanted)
         for node in range(3):
             with connect(node) as admin:
-                eventually(lambda: rows(admin, BY_FUNCTION) == [(waiter.pid, holder.pid)])  # noqa: B023
+                eventually(lambda: rows(admin, BY_FUNCTION) == [(waiter.pid, holder.pid)])  # noqa: B023 - called in this round
                 assert rows(admin, BY_LOCKS) == [(waiter.pid, holder.pid)]
                 assert not rows(admin, "SELECT l::text FROM pg_locks l GROUP BY 1 HAVING count(*) > 1")
         assert value(other, "SELECT pg_terminate_backend(%s, 30000)", holder.pid)
