@@ -559,12 +559,8 @@ class Runtime:
                     self._notify(0, member)
                 elif self._there.pop(member.node_id, None) is not None:
                     self._notify(1, member)
-            case core_ready.Founded(absent=absent) if absent and self.params.founding is None:
-                log.warning(
-                    "node %d founds an empty cluster without the nodes %s. If one of them has data, it will be refused. "
-                    'Set founding = "all" to wait for every listed node',
-                    *(self.node_id, list(absent)),
-                )
+            case core_ready.Founded(absent=absent):
+                self._warn_of_founding([one for one in absent if self.params.nodes[one].qrank])
             case core_ready.QuorumChanged(has_quorum):
                 self.proposal_timeout.quorum_changed(has_quorum)
             case core_ready.Refused(reason, text):
@@ -593,6 +589,15 @@ class Runtime:
                 self.finish()
             case core_ready.Left():
                 self.departure.taken_off()
+
+    def _warn_of_founding(self, absent_voters: list[int]) -> None:
+        """Only a server warns. A program that embeds its nodes often starts them one after another."""
+        if absent_voters and self.params.founding is None and self.ready_loop.strand.fibers is not None:
+            log.warning(
+                "node %d founds an empty cluster without the nodes %s. If one of them has data, it will be refused. "
+                'Set founding = "all" to wait for every listed node',
+                *(self.node_id, absent_voters),
+            )
 
     def _notify(self, code: int, node: Member) -> None:
         callback = self.params.notifyCallback

@@ -210,6 +210,6 @@ def test_a_confined_site_neither_asks_nor_is_asked(tmp_path, monkeypatch):
         gate = chain.node(0)._runtime.replica.gate
         monkeypatch.setattr(gate, "admit_frame", lambda site, frame: frame)
         listener.call("test", lambda call: call.settle(listener.runtime._transport.send(0, frame)))
-        eventually(lambda: cons[0].session.terminated_by, "without the gate, the frame has an effect")
+        eventually(lambda: cons[0].session.cancellation.has_ended, "without the gate, the frame has an effect")
         with pytest.raises(exdbsql.Error):
             cons[0].execute("SELECT 1")
