@@ -56,12 +56,6 @@ class Initdb:
 
     def run(self) -> None:
         """Return when this node or another has initialized the database. Raises the error of this node's attempt."""
-        if not (self._is_initialized or self._address.is_loopback) and any(self._scripts.glob("[!.]*")):
-            raise InterfaceError(
-                f"initialization scripts need loopback, but SQL listens only at {self._address}",
-                sqlstate=sqlstate.CONFIG_FILE_ERROR,
-                hint="Set EXDBSQL_SQL_LISTEN to 0.0.0.0 for the first start.",
-            )
         while not self._is_initialized:
             with closing(self._database.open_session("")) as session:
                 session.autocommit = True
@@ -87,6 +81,12 @@ class Initdb:
         return False
 
     def _initialize(self, session: Session) -> None:
+        if not self._address.is_loopback and any(self._scripts.glob("[!.]*")):
+            raise InterfaceError(
+                f"initialization scripts need loopback, but SQL listens only at {self._address}",
+                sqlstate=sqlstate.CONFIG_FILE_ERROR,
+                hint="Set EXDBSQL_SQL_LISTEN to 0.0.0.0 for the first start.",
+            )
         if has_initdb_role(self._database.dictionary.access):
             progress.log.info("the last initialization failed or was interrupted; dropping what it has created")
             _empty(session)
