@@ -3,14 +3,12 @@
 The node repeats its request. A ready member proposes the assignment, and names the ID once it has applied it.
 """
 
-from collections.abc import Callable
 from functools import partial
 
 from exdbsql.cluster.core.node_ids import IdRequest
 from exdbsql.cluster.features import LEVEL_5_FORMS
+from exdbsql.cluster.host.first_level import Ask
 from exdbsql.cluster.replica.replica import Replica
-
-Ask = Callable[[Callable[[], int], Callable[[object], None]], None]
 
 
 class IdRequests:

@@ -134,10 +134,7 @@ class JoiningNode:
         sql.setdefault("activity_scope", "cluster")
         sql.setdefault("require_ssl", "ssl_cert_file" in sql and not self._no_tls)
         self._options.choose_sql_address(sql, Address(host, max(own.port - _PORT_DISTANCE, 0)))
-        if not own.is_loopback:
-            require_password(sql, own)
-        if not (status_page := _listen(http, Address(host, (own.port + _PORT_DISTANCE) % 65536))).is_loopback:
-            require_password(sql, status_page)
+        status_page = _listen(http, Address(host, (own.port + _PORT_DISTANCE) % 65536))
         if HOST_NAME.fullmatch(own.host) and isinstance(names := http.setdefault("allowed_hosts", []), list):
             names.append(own.host)
         for address in parse_address(sql["listen"], lowest_port=0), status_page:
