@@ -237,7 +237,6 @@ class NodeProcess:
             self.service.authenticator,
             allowed_hosts=section.allowed_hosts,
             allow_cleartext_passwords=section.allow_cleartext_passwords,
-            is_initializing=self._initializer is not None,
         )
 
     def _initialize(self, initialize: Initializer) -> None:
@@ -249,8 +248,6 @@ class NodeProcess:
                 self._end.put(None)
         else:
             self.service.authenticator.is_initializing = False
-            if self.http is not None:
-                self.http.end_initialization()
 
     @property
     def _name(self) -> str:

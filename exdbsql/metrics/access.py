@@ -46,6 +46,11 @@ class AccessRules:
             return False
         return True
 
+    @property
+    def is_initializing(self) -> bool:
+        """Whether the node has yet to prepare its database."""
+        return self._authenticator.is_initializing
+
     def log_in(self, peer: Peer, authorization: str | None, *, is_encrypted: bool) -> str:
         """Return the role of a request. Checking a password takes milliseconds of CPU time."""
         authenticator = self._authenticator

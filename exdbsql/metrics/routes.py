@@ -53,13 +53,9 @@ class Routes:
     """Answers requests. Probes run in the event loop, so they never queue behind password checks.
 
     Only ``/statements.json`` waits for other nodes. It does so in `gatherers`, so that it delays no other path.
-
-    Attributes:
-        is_initializing: makes the node report that it is not ready, until it has prepared its database.
     """
 
     def __init__(self, database: Database, rules: AccessRules, workers: Workers, gatherers: Workers) -> None:
-        self.is_initializing = False
         self._database = database
         self._rules = rules
         self._workers, self._gatherers = workers, gatherers
@@ -124,7 +120,7 @@ class Routes:
 
     def _status(self, role: str, *, tables: bool = True) -> Status:
         status = database_status(self._database, role, tables=tables)
-        if self.is_initializing and status.ready:
+        if self._rules.is_initializing and status.ready:
             return replace(status, ready=False, why_not_ready=INITIALIZING)
         return status
 

@@ -55,13 +55,11 @@ class HttpService:
         *,
         allowed_hosts: Iterable[str] = (),
         allow_cleartext_passwords: bool = False,
-        is_initializing: bool = False,
     ) -> None:
         rules = AccessRules(database, authenticator, (address.host, *allowed_hosts), allow_cleartext_passwords)
         self._workers = Workers(WORKERS, "http-worker", database.engine.supervisor)
         self._gatherers = Workers(GATHERERS, "http-gatherer", database.engine.supervisor)
         self._routes = Routes(database, rules, self._workers, self._gatherers)
-        self._routes.is_initializing = is_initializing
         self._certificate = authenticator.policy.certificate
         self._closing = asyncio.Event()
         port: Future[int] = Future()
@@ -84,10 +82,6 @@ class HttpService:
     def url(self) -> str:
         """The address of the status page."""
         return f"{'https' if self._certificate else 'http'}://{self.address}/"
-
-    def end_initialization(self) -> None:
-        """Let ``/ready`` pass, after a start with `is_initializing`."""
-        self._routes.is_initializing = False
 
     def close(self) -> None:
         """Close the port and its connections. Repeated calls have no effect."""
